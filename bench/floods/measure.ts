@@ -34,12 +34,22 @@ export type Measurement = Offered & { readonly elections: number };
 
 /** A pod's period of 100 ms would by itself stop a member for longer than many calls take. */
 const [QUOTA_MICROS, PERIOD_MICROS] = [2000, 20_000];
-const [WARM_UP_SECONDS, DEADLINE_SECONDS, REST_MILLIS] = [4, 5, 2000];
+const [WARM_UP_SECONDS, REST_MILLIS] = [4, 2000];
+export const DEADLINE_SECONDS = 5;
+
+export function clusterOf(
+  command: ServerCommand,
+  tls: Task["tls"],
+): { commands: ServerCommand[]; options: NonNullable<Parameters<typeof withCluster>[2]> } {
+  return {
+    commands: times(tls === undefined ? 1 : 3, command),
+    options: { logLevel: "info", ...(tls && { tls, peerTls: () => tls, hasHttpPort: true }) },
+  };
+}
 
 export async function measure({ command, flood, seconds, tls }: Task): Promise<Measurement> {
-  const commands = times(tls === undefined ? 1 : 3, command);
+  const { commands, options } = clusterOf(command, tls);
   const cgroups = commands.map(() => Cgroup.temporary("cpu"));
-  const options = { logLevel: "info", ...(tls && { tls, peerTls: () => tls, hasHttpPort: true }) };
   const warmUp = { workers: flood.workers, deadline: 60, seconds: WARM_UP_SECONDS };
   try {
     return await withCluster(

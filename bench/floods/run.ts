@@ -1,4 +1,4 @@
-// Runs the benchmark of floods on this build and on others in turn, and prints the medians.
+// Runs the benchmarks of floods and imports on this build and on others in turn, and prints the medians.
 import { spawnSync } from "node:child_process";
 import { makeCertificates } from "../../test/framework/certificates.ts";
 import { whyNoCgroups } from "../../test/framework/cgroup.ts";
@@ -6,9 +6,11 @@ import { readCommandLine, refuse } from "../../test/framework/command-line.ts";
 import { makeRunDir } from "../../test/framework/paths.ts";
 import { peer } from "../../test/framework/peers/go-programs.ts";
 import { runProgram } from "../../test/framework/process/run-program.ts";
-import { median, sum } from "../../test/framework/statistics.ts";
+import type { ServerCommand } from "../../test/framework/server.ts";
 import { cairnOnShippedNode, serverNamed } from "../shipped-node.ts";
-import { FLOODS, type Flood, type Measurement, measure } from "./measure.ts";
+import { MILLICORES, measureImport } from "./import.ts";
+import { FLOODS, measure } from "./measure.ts";
+import { floodReport, importReport, type Result } from "./report.ts";
 
 const USAGE = `npm run campaign -- floods [FLOODS...] [OPTIONS]
 
@@ -18,10 +20,14 @@ fails on this build.
 
 The floods are ${FLOODS.map(({ calls }) => calls).join(", ")}. By default all of them run.
 
+"import" runs only if it is named. Workers that wait for their answers then fill a server that has just started, with
+${MILLICORES.join(", ")} millicores. The exit code is 1 if this build answers less than 90 % where another server answers all.
+
   --against LIST     the other servers: etcd, commits or commands, or none (etcd)
   --rounds N         the number of rounds, of which the table shows the medians (5)
   --seconds N        the length of a flood (30)
-  --jobs N           the number of floods that run at a time (1)
+  --workers LIST     the numbers of an import's workers, per 100 millicores (300,600,900)
+  --jobs N           the number of floods or imports that run at a time (1)
   --cluster          three members with mutual TLS, instead of one without`;
 
 const { values, positionals } = readCommandLine(USAGE, {
@@ -30,30 +36,33 @@ const { values, positionals } = readCommandLine(USAGE, {
     against: { type: "string", default: "etcd" },
     rounds: { type: "string", default: "5" },
     seconds: { type: "string", default: "30" },
+    workers: { type: "string", default: "300,600,900" },
     jobs: { type: "string", default: "1" },
     cluster: { type: "boolean", default: false },
   },
 });
 
-function numberOf(option: "rounds" | "seconds" | "jobs"): number {
-  if (/^[1-9]\d*$/.test(values[option])) return Number(values[option]);
-  return refuse(USAGE, `--${option}: "${values[option]}" is not a positive whole number.`);
+function numberOf(option: "rounds" | "seconds" | "jobs" | "workers", text = values[option]): number {
+  if (/^[1-9]\d*$/.test(text)) return Number(text);
+  return refuse(USAGE, `--${option}: "${text}" is not a positive whole number.`);
 }
 
 for (const name of positionals)
-  if (!FLOODS.some(({ calls }) => calls === name)) refuse(USAGE, `There is no flood "${name}".`);
+  if (name !== "import" && !FLOODS.some(({ calls }) => calls === name))
+    refuse(USAGE, `There is no flood "${name}".`);
 const floods = FLOODS.filter(({ calls }) => positionals.length === 0 || positionals.includes(calls));
+const workers = values.workers.split(",").map((text) => numberOf("workers", text));
+const imports = (positionals.includes("import") ? MILLICORES : []).flatMap((millicores) =>
+  workers.map((each) => ({ millicores, workers: (each * millicores) / 100 })),
+);
 const [rounds, seconds, jobs] = [numberOf("rounds"), numberOf("seconds"), numberOf("jobs")];
 const others = values.against === "none" ? [] : values.against.split(",");
 const sides = ["this build", ...others];
 
-/** `side` is a position in `sides`. */
-type Result = Measurement & { readonly flood: Flood; readonly side: number };
-
-async function measureAll(): Promise<Result[]> {
+/** Builds everything first, because a build would disturb a running flood. */
+async function commandsOfSides(): Promise<ServerCommand[]> {
   const reason = whyNoCgroups();
   if (reason !== undefined) refuse(USAGE, `This benchmark ${reason}.`);
-  // Builds everything now, because a build would disturb a running flood.
   for (const name of ["offer", "etcdctl"] as const) await peer(name);
   const commands = [cairnOnShippedNode([])];
   for (const other of others) {
@@ -62,19 +71,26 @@ async function measureAll(): Promise<Result[]> {
       refuse(USAGE, `--against: "${other}" is neither a commit nor a program.`);
     commands.push(command);
   }
-  const tls = values.cluster ? await makeCertificates(makeRunDir("floods")) : undefined;
-  const pending = Array.from({ length: rounds }, () => floods)
+  return commands;
+}
+
+async function measureAll<Load, Found>(
+  loads: readonly Load[],
+  commands: readonly ServerCommand[],
+  run: (load: Load, command: ServerCommand) => Promise<Found>,
+  describe: (load: Load, found: Found) => string,
+): Promise<Result<Load, Found>[]> {
+  const pending = Array.from({ length: rounds }, () => loads)
     .flat()
-    .flatMap((flood) => commands.map((command, side) => ({ flood, command, side })));
-  const results: Result[] = [];
+    .flatMap((load) => commands.map((command, side) => ({ load, command, side })));
+  const results: Result<Load, Found>[] = [];
   const total = pending.length;
   const work = async (): Promise<void> => {
     for (let job = pending.shift(); job !== undefined; job = pending.shift()) {
-      const { flood, side } = job;
-      const found = await measure({ ...job, seconds, tls });
-      results.push({ ...found, flood, side });
-      const figures = `${found.answered.toFixed(0)} in time per second, ${found.rejected} rejected, ${found.failed} timed out`;
-      console.log(`${results.length} of ${total}: ${flood.calls}, ${sides[side]}: ${figures}`);
+      const { load, command, side } = job;
+      const found = await run(load, command);
+      results.push({ load, side, found });
+      console.log(`${results.length} of ${total}: ${sides[side]}, ${describe(load, found)}`);
     }
   };
   await Promise.all(Array.from({ length: jobs }, work));
@@ -82,29 +98,26 @@ async function measureAll(): Promise<Result[]> {
 }
 
 await runProgram(async () => {
-  const results = await measureAll();
-  const figures = (flood: Flood, side: number, field: keyof Measurement): number[] =>
-    results.filter((each) => each.flood === flood && each.side === side).map((each) => each[field]);
-  const row = (title: string, field: keyof Measurement, combine: typeof sum): string => {
-    const cellOf = (flood: Flood) => sides.map((_, side) => combine(figures(flood, side, field)).toFixed(0));
-    return `| ${[title, ...floods.map((flood) => cellOf(flood).join("; "))].join(" | ")} |`;
-  };
-  const misses = floods.flatMap((flood) => {
-    const answered = (side: number): number => median(figures(flood, side, "answered"));
-    const better = sides.filter((_, side) => answered(side) > answered(0));
-    const missed = better.map((name) => `${name} answers more`);
-    if (sum(figures(flood, 0, "failedLeases")) > 0) missed.push("a bystander's write has failed");
-    if (sum(figures(flood, 0, "elections")) > 0) missed.push("there was an election");
-    return missed.map((text) => `${flood.calls}: ${text}`);
-  });
-  const lines = [
-    `| ${[sides.join("; "), ...floods.map(({ calls, rate }) => `${rate} ${calls} per second`)].join(" | ")} |`,
-    `|${"---|".repeat(floods.length + 1)}`,
-    row("answers in time per second", "answered", median),
-    row("calls that timed out", "failed", median),
-    row("failed writes of the bystander, in all rounds", "failedLeases", sum),
-    row("failed readiness probes, in all rounds", "failedProbes", sum),
+  const commands = await commandsOfSides();
+  const tls = values.cluster ? await makeCertificates(makeRunDir("floods")) : undefined;
+  const flooded = await measureAll(
+    floods,
+    commands,
+    (flood, command) => measure({ command, flood, seconds, tls }),
+    ({ calls }, { answered, rejected, failed }) =>
+      `${calls}: ${answered.toFixed(0)} in time per second, ${rejected} rejected, ${failed} timed out`,
+  );
+  const imported = await measureAll(
+    imports,
+    commands,
+    (load, command) => measureImport(command, load, tls),
+    ({ workers, millicores }, { inTime, rejected, failed }) =>
+      `${workers} workers at ${millicores}m: ${inTime} in time, ${rejected} rejected, ${failed} timed out`,
+  );
+  const reports = [
+    ...(floods.length > 0 ? [floodReport(sides, floods, flooded)] : []),
+    ...(imports.length > 0 ? [importReport(sides, imports, imported)] : []),
   ];
-  console.log(["", ...lines, "", ...misses].join("\n"));
-  process.exitCode = misses.length > 0 ? 1 : 0;
+  for (const { table, misses } of reports) console.log(["", ...table, "", ...misses].join("\n"));
+  process.exitCode = reports.some(({ misses }) => misses.length > 0) ? 1 : 0;
 });

@@ -14,7 +14,7 @@ const CAMPAIGNS: readonly (readonly [name: string, module: string, about: string
   ["networks", "interop/networks/run", "slow and lossy networks, beside etcd"],
   ["grid", "bench/grid/run", "degraded members, beside etcd"],
   ["recovery", "bench/recovery/run", "the recovery from outages under a crowd of clients, beside etcd"],
-  ["floods", "bench/floods/run", "the calls that are answered in time under overload, beside etcd"],
+  ["floods", "bench/floods/run", "the calls that are answered in time in floods and imports, beside etcd"],
   ["operator-errors", "interop/operator-errors/run", "the recovery page, with mistakes"],
   [
     "procedures",

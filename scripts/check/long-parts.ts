@@ -127,7 +127,11 @@ export const CAMPAIGNS: readonly Campaign[] = [
     schedule: "weekly/floods",
     covers: ["src/service/admission/", "bench/floods/", "interop/go/offer/"],
     needs: [needs.CGROUPS],
-    steps: [campaign("floods"), campaign("floods --cluster --rounds 3")],
+    steps: [
+      campaign("floods"),
+      campaign("floods --cluster --rounds 3"),
+      campaign("floods import --rounds 3 --workers 300,600"),
+    ],
     sample: campaign("floods lists --rounds 1 --against none"),
   },
   {

@@ -26,6 +26,8 @@ import (
 // A Phase has either Workers, each of which waits for its answer, or a Rate that does not depend on the answers.
 type Phase struct {
 	Workers int
+	// If set, the workers share this many calls, and the phase ends with the last of them.
+	Calls int64
 	// Calls per second.
 	Rate float64
 	// In seconds. Answers are counted for Seconds, after Settle.
@@ -36,6 +38,7 @@ type Result struct {
 	// Per second of the counted part.
 	Answered float64 `json:"answered"`
 	// Calls of the whole phase.
+	InTime       int64 `json:"inTime"`
 	Rejected     int64 `json:"rejected"`
 	Failed       int64 `json:"failed"`
 	FailedLeases int64 `json:"failedLeases"`
@@ -47,6 +50,7 @@ const (
 	txnPuts, txnBytes       = 100, 50
 	putBytes, largePutBytes = 100, 10_000
 	updateBytes             = 1000
+	importBytes             = 1000
 	writtenKeys             = 1000
 	// kube-scheduler's timeout for its lease, and kube-apiserver's for its probe.
 	leaseTimeout, probeTimeout = 5 * time.Second, 2 * time.Second
@@ -62,7 +66,7 @@ func main() {
 	flag.StringVar(&files.TrustedCAFile, "cacert", "", "CA of the servers")
 	flag.StringVar(&files.CertFile, "cert", "", "client certificate")
 	flag.StringVar(&files.KeyFile, "key", "", "its key")
-	kind := flag.String("calls", "puts", "lists, transactions, updates, large-puts or puts")
+	kind := flag.String("calls", "puts", "lists, transactions, updates, large-puts, imports or puts")
 	flag.Parse()
 	// The client shares the CPUs with the servers.
 	debug.SetGCPercent(400)
@@ -90,6 +94,11 @@ func callOf(kind string, client *clientv3.Client) call {
 		return put(putBytes)
 	case "large-puts":
 		return put(largePutBytes)
+	case "imports":
+		value := strings.Repeat("v", importBytes)
+		return func(ctx context.Context, n int64) error {
+			return second(client.Put(ctx, fmt.Sprintf("/registry/pods/default/%08d", n), value))
+		}
 	case "updates":
 		value := strings.Repeat("v", updateBytes)
 		return func(ctx context.Context, n int64) error {
@@ -120,7 +129,7 @@ func run(phase Phase, flood call, others *clientv3.Client) (result Result) {
 	endsAt := phase.Settle + phase.Seconds
 	running, stop := context.WithCancel(background)
 	var all sync.WaitGroup
-	var sent, answered atomic.Int64
+	var sent, answered, taken, working atomic.Int64
 
 	one := func() {
 		ctx, cancel := context.WithTimeout(running, time.Duration(phase.Deadline*float64(time.Second)))
@@ -130,8 +139,11 @@ func run(phase Phase, flood call, others *clientv3.Client) (result Result) {
 			atomic.AddInt64(&result.Rejected, 1)
 		case err != nil && running.Err() == nil:
 			atomic.AddInt64(&result.Failed, 1)
-		case err == nil && now >= phase.Settle && now < endsAt:
-			answered.Add(1)
+		case err == nil:
+			atomic.AddInt64(&result.InTime, 1)
+			if now >= phase.Settle && now < endsAt {
+				answered.Add(1)
+			}
 		}
 	}
 	repeat := func(failures *int64, timeout time.Duration, call func(context.Context) error) {
@@ -154,14 +166,16 @@ func run(phase Phase, flood call, others *clientv3.Client) (result Result) {
 			return second(others.Get(ctx, "/registry/health"))
 		})
 	})
+	working.Store(int64(phase.Workers))
 	for range phase.Workers {
 		all.Go(func() {
-			for running.Err() == nil {
+			defer working.Add(-1)
+			for running.Err() == nil && (phase.Calls == 0 || taken.Add(1) <= phase.Calls) {
 				one()
 			}
 		})
 	}
-	for started := 0.0; elapsed() < endsAt; time.Sleep(5 * time.Millisecond) {
+	for started := 0.0; elapsed() < endsAt && (phase.Calls == 0 || working.Load() > 0); time.Sleep(5 * time.Millisecond) {
 		for due := phase.Rate * elapsed(); started < due; started++ {
 			all.Go(one)
 		}

@@ -4,16 +4,16 @@ import { createInterface } from "node:readline";
 import { peer } from "../peers/go-programs.ts";
 import { killOnExit } from "../process/children.ts";
 
-export type Calls = "lists" | "transactions" | "updates" | "large-puts" | "puts";
+export type Calls = "lists" | "transactions" | "updates" | "large-puts" | "imports" | "puts";
 
 /** The fields of `Phase` and `Result` are described in interop/go/offer/main.go. */
-export type Phase = Partial<Record<"workers" | "rate" | "settle", number>> & {
+export type Phase = Partial<Record<"workers" | "calls" | "rate" | "settle", number>> & {
   readonly deadline: number;
   readonly seconds: number;
 };
 
 export type Offered = Readonly<
-  Record<"answered" | "rejected" | "failed" | "failedLeases" | "failedProbes", number>
+  Record<"answered" | "inTime" | "rejected" | "failed" | "failedLeases" | "failedProbes", number>
 >;
 
 /** Passes `body` a function that runs one phase. */
