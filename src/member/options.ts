@@ -87,6 +87,8 @@ export type MemberOptions = {
   readonly authentication: AuthenticationOptions;
   /** The version that this member reports to others, such as 3.7.4. */
   readonly serverVersion: string;
+  /** The calls until the code counts as warm. Only the simulation sets it, whose calls stand for many real ones. */
+  readonly coldCalls?: number;
   /** By default all rules are on. */
   readonly rules?: Rules;
 };

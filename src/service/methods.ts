@@ -98,7 +98,14 @@ export function methodTable(
   const explain = new TimeoutReasons(replica);
   const settle = settling(replica, explain);
   const gauges = gaugesOf(replica, memory, { requests: queue, reads, writes });
-  const overload = new Overload({ clock, gauges, onLimit: memory.onLimit });
+  const overload = new Overload({
+    clock,
+    gauges,
+    // Together with the fair queue, this is half of the request memory limit.
+    heldBytesMax: () => sharing.bytesMax / 3,
+    coldCalls: options.coldCalls,
+    onLimit: memory.onLimit,
+  });
   add(table, handlers, {
     divert,
     settle,

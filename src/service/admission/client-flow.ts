@@ -1,5 +1,6 @@
 // Judges the calls of one client in one flow that have about the same deadline. None of them may be rejected unless the
-// resource that they need is saturated, and the flow loses calls or is about to (docs/limits.md, "Overload").
+// resource that they need is saturated, and the flow loses calls or is about to (docs/limits.md, "Overload"). Only a flood is
+// rejected at once: a flow whose open calls go on growing, which those of workers that wait for their answers cannot.
 import { FlowCounts, SECOND } from "./flow-counts.ts";
 import { type Resource, STANDING_MILLIS } from "./saturation.ts";
 
@@ -11,24 +12,43 @@ const BAD_PERIODS = 3;
 const [FORECAST_MILLIS, DOOMED_SHARE] = [2000, 0.8];
 /** A forecast needs this many open calls, which have waited for this share of their timeout. Less proves no trend. */
 const [FORECAST_CALLS_MIN, WAITED_SHARE] = [100, 0.25];
+/** A doomed or overloaded flow is a flood once its open calls exceed their earlier peak by this factor. */
+const FLOOD_GROWTH = 1.15;
 /**
- * The wait of an overloaded flow. A longer queue serves fewer calls, because its objects reach the old generation. For
- * the same reason an overload outlasts its last rejection by `QUIET_MILLIS`, so that a relapse builds no queue.
+ * The wait of an admitted call of an overloaded flow. A longer queue serves fewer calls, because its objects reach the old
+ * generation. For the same reason an overload outlasts its last rejection by `QUIET_MILLIS`, so that a relapse builds no queue.
  */
 const [WAIT_MILLIS, QUIET_MILLIS] = [250, 10_000];
-/** A queued call gets longer. Otherwise each one would be rejected at the head of a queue that has become slower. */
+/** An admitted call gets longer. Otherwise each one would be rejected or lost once the member has become slower. */
 const QUEUED_FACTOR = 4;
-/** Workers that come back after each rejection look like a flood, so an overload must be proved again after this time. */
+/** Workers that come back after each rejection keep a flood going, so an overload must be proved again after this time. */
 const PROOF_MILLIS = 60_000;
 
+type Overloaded = { readonly since: number; readonly provedAt: number; readonly isFlood: boolean };
+
+/** What the member as a whole says about a period. */
+export type Circumstances = {
+  readonly millis: number;
+  /** Cold code reads a burst so slowly that it grows like a flood, and its rate of answers is no forecast. */
+  readonly isCold: boolean;
+  /** The open calls that belong to no flow. As they end, their workers' next calls make a flow seem to grow. */
+  readonly uncounted: number;
+};
+
 export class ClientFlow {
+  /** The open calls that wait for their admission. Only held-calls.ts changes this field. */
+  held = 0;
   readonly #counts = new FlowCounts();
   readonly #resource: Resource;
   readonly #timeoutMillis: number;
   /** The timeout, or the age of the last lost call if the client gives up long before it. */
   #patienceMillis: number;
+  /** When a call was last lost after half of its timeout or more. */
+  #patientAt = Number.NEGATIVE_INFINITY;
   #badPeriods = 0;
-  #overload: { readonly since: number; readonly provedAt: number } | undefined = undefined;
+  #overload: Overloaded | undefined = undefined;
+  /** The number of open calls that proves a flood, while the flow is doomed or overloaded. */
+  #floodCalls: number | undefined = undefined;
   #rejectedAt = Number.NEGATIVE_INFINITY;
 
   constructor(resource: Resource, timeoutMillis: number) {
@@ -46,24 +66,38 @@ export class ClientFlow {
     return this.#counts.open + 2 * this.#counts.rejections;
   }
 
-  get permittedMillis(): number {
+  get #permittedMillis(): number {
     if (this.#overload === undefined || !this.#resource.isBusy) return Number.POSITIVE_INFINITY;
     return Math.min(Math.max(WAIT_MILLIS, this.#patienceMillis / 20), this.#patienceMillis / 3);
   }
 
-  /** Whether a new call, which has waited for `ageMillis` to be read, must be rejected. */
+  /** The age up to which a call waits for room in a full flow. It leaves an admitted call the time to be served. */
+  get holdMillis(): number {
+    const permitted = this.#permittedMillis;
+    if (permitted === Number.POSITIVE_INFINITY || this.#overload!.isFlood) return 0;
+    return Math.max(this.#patienceMillis / 2, this.#patienceMillis - QUEUED_FACTOR * permitted);
+  }
+
+  /** An older call is not admitted beside others. */
+  get ageMillisMax(): number {
+    return this.holdMillis + this.#permittedMillis;
+  }
+
+  /** Whether there is no room for a call that has waited for `ageMillis`, to be read or as a held call. */
   isFull(ageMillis: number): boolean {
-    const { open, capacity } = this.#counts;
-    return open > 0 && Math.max(ageMillis, (open * SECOND) / capacity) > this.permittedMillis;
+    const permitted = this.#permittedMillis;
+    const running = this.#counts.open - this.held;
+    if (running <= 0 || permitted === Number.POSITIVE_INFINITY) return false;
+    return (running * SECOND) / this.#counts.capacity > permitted || ageMillis > this.ageMillisMax;
   }
 
   /** Whether a queued call must be rejected. */
   isLate(ageMillis: number): boolean {
-    const permitted = this.permittedMillis;
-    return ageMillis > permitted && ageMillis > Math.min(QUEUED_FACTOR * permitted, this.#patienceMillis / 2);
+    const queuedMillis = Math.min(QUEUED_FACTOR * this.#permittedMillis, this.#patienceMillis / 2);
+    return ageMillis > queuedMillis && ageMillis > this.ageMillisMax;
   }
 
-  admitted(now: number): void {
+  opened(now: number): void {
     this.#counts.arrived();
     this.#counts.opened(now);
   }
@@ -73,12 +107,12 @@ export class ClientFlow {
     this.#rejected(now);
   }
 
-  /** Ends an admitted call. */
+  /** Ends an open call. */
   ended(outcome: "served" | "rejected" | "lost", now: number, started: number, deadline: number): void {
     this.#counts.ended(now, now - started);
     if (outcome === "served") this.#counts.served();
     else if (outcome === "rejected") this.#rejected(now);
-    else this.#lost(started, now - started, deadline - started);
+    else this.#lost(now, started, deadline - started);
   }
 
   #rejected(now: number): void {
@@ -86,29 +120,48 @@ export class ClientFlow {
     this.#counts.rejected();
   }
 
-  #lost(started: number, ageMillis: number, timeoutMillis: number): void {
+  #lost(now: number, started: number, timeoutMillis: number): void {
+    const ageMillis = now - started;
     if (2 * ageMillis >= Math.min(timeoutMillis, STANDING_MILLIS)) {
-      this.#patienceMillis = 2 * ageMillis < timeoutMillis ? ageMillis : timeoutMillis;
+      if (2 * ageMillis >= timeoutMillis) this.#patientAt = now;
+      // The last calls of a burst were read late, so they seem young when they time out together with the first.
+      this.#patienceMillis = now - this.#patientAt > QUIET_MILLIS ? ageMillis : timeoutMillis;
       this.#counts.lost(started > (this.#overload?.since ?? started));
     }
     // On a saturated member, a call that is canceled early has waited in the client, behind unread requests.
-    else if (this.#resource.isSaturated) this.#counts.lost(false);
+    else if (this.#resource.isSaturated) this.#counts.withdrawn();
   }
 
-  /** Ends a period of `millis`. */
-  judge(now: number, millis: number): void {
+  /** Ends a period. */
+  judge(now: number, { millis, isCold, uncounted }: Circumstances): void {
     const overload = this.#overload;
-    const { served, lost, hasGrown } = this.#counts.endPeriod(millis);
+    const { served, lost, withdrawn } = this.#counts.endPeriod(millis, uncounted);
     // Rejections remove the queue, so an overloaded flow needs only a busy resource.
     const isShort = overload === undefined ? this.#resource.isSaturated : this.#resource.isBusy;
-    const isDoomed = this.#isDoomed(now);
-    const isBad = isShort && (ANSWERS_PER_LOSS * lost > served || (isDoomed && hasGrown));
+    const isBad = isShort && ANSWERS_PER_LOSS * (lost + withdrawn) > served;
     if (isBad) this.#badPeriods++;
-    else if (!isShort || (served > 0 && !isDoomed)) this.#badPeriods = 0;
-    if (isBad && this.#badPeriods >= BAD_PERIODS) this.#overload = { since: now, ...overload, provedAt: now };
+    else if (!isShort || served > 0) this.#badPeriods = 0;
+    const isLosing = isBad && this.#badPeriods >= BAD_PERIODS;
+
+    const { open, peak } = this.#counts;
+    if (isShort && !isCold && (overload !== undefined || this.#isDoomed(now)))
+      this.#floodCalls ??= FLOOD_GROWTH * peak;
+    else if (!isShort || served > 0) this.#floodCalls = undefined;
+    // A client that withdraws its calls would not wait for held ones either.
+    const isFlood =
+      open > Math.max(FORECAST_CALLS_MIN, this.#floodCalls ?? Number.POSITIVE_INFINITY) ||
+      (isLosing && withdrawn > lost && !isCold);
+
+    if (isLosing || isFlood)
+      this.#overload = {
+        since: overload?.since ?? now,
+        provedAt: now,
+        isFlood: isFlood || overload?.isFlood === true,
+      };
     else if (overload !== undefined) {
       const quietMillis = now - Math.max(overload.provedAt, this.#rejectedAt);
-      if (quietMillis > QUIET_MILLIS || now - overload.provedAt > PROOF_MILLIS) this.#overload = undefined;
+      if (quietMillis > QUIET_MILLIS || now - overload.provedAt > PROOF_MILLIS)
+        [this.#overload, this.#floodCalls] = [undefined, undefined];
     }
   }
 

@@ -2,12 +2,16 @@
 
 /** Rates are per second, and are averaged over about that time. */
 export const SECOND = 1000;
+/** The peak of open calls fades over this time, which is several times as long as the calls of a queue that is judged. */
+const PEAK_MILLIS = 30_000;
 
-export type Period = { readonly served: number; readonly lost: number; readonly hasGrown: boolean };
+export type Period = { readonly served: number; readonly lost: number; readonly withdrawn: number };
 
 export class FlowCounts {
-  /** The calls that were admitted and have not ended. */
+  /** The calls that were admitted or are held, and have not ended. */
   open = 0;
+  /** The highest recent value of `open`, together with the calls that were not counted. */
+  peak = 0;
   /** The rate of all calls, including the rejected ones. */
   arrivals = 0;
   answers = 0;
@@ -23,6 +27,7 @@ export class FlowCounts {
   #arrived = 0;
   #served = 0;
   #lost = 0;
+  #withdrawn = 0;
   #openBefore = 0;
 
   /** How long calls are known to wait. */
@@ -58,8 +63,14 @@ export class FlowCounts {
     if (wasExpected) this.capacity = Math.max(1, this.capacity - 1);
   }
 
-  endPeriod(millis: number): Period {
-    const [served, lost, grown] = [this.#served, this.#lost, this.open - this.#openBefore];
+  /** The client has canceled a call long before its deadline. */
+  withdrawn(): void {
+    this.#withdrawn++;
+  }
+
+  endPeriod(millis: number, uncounted: number): Period {
+    const [served, lost, withdrawn] = [this.#served, this.#lost, this.#withdrawn];
+    const grown = this.open - this.#openBefore;
     const kept = Math.exp(-millis / SECOND);
     // Scaled so that a steady rate gives the same figure in periods of any length.
     const weight = ((1 - kept) * SECOND) / millis;
@@ -68,7 +79,8 @@ export class FlowCounts {
     this.growth = this.growth * kept + grown * weight;
     this.rejections *= kept;
     this.capacity = Math.max(this.capacity, this.answers);
-    [this.#arrived, this.#served, this.#lost, this.#openBefore] = [0, 0, 0, this.open];
-    return { served, lost, hasGrown: grown > 0 };
+    this.peak = Math.max(this.peak * Math.exp(-millis / PEAK_MILLIS), this.open + uncounted);
+    [this.#arrived, this.#served, this.#lost, this.#withdrawn, this.#openBefore] = [0, 0, 0, 0, this.open];
+    return { served, lost, withdrawn };
   }
 }

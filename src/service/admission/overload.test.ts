@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { errors } from "../../base/errors.ts";
-import type { Ticket, UnaryMethod } from "../../ports/call.ts";
+import { CALL_BYTES } from "../../base/held-memory.ts";
+import type { ServerCall, Ticket, UnaryMethod } from "../../ports/call.ts";
 import { rangeRequest } from "../../sim/client.ts";
 import { ManualClock } from "../../sim/manual-clock.ts";
 import { encodeRangeRequest } from "../../wire/generated/etcdserverpb.ts";
@@ -31,13 +32,26 @@ type Load = Sending & {
   readonly cancelMillis?: number;
 };
 
-const SATURATED = { busyShare: 1, hasQueue: true, logFill: 0, applies: true, unapplied: 0, term: 1 };
+const SATURATED = {
+  busyShare: 1,
+  hasQueue: true,
+  logFill: 0,
+  applies: true,
+  unapplied: 0,
+  term: 1,
+  coldCalls: 0,
+  heldBytesMax: 1 << 30,
+};
+
+const isRejected = ({ error }: LocalCall): boolean => error === errors.tooManyRequests;
 
 class Member {
   readonly clock = new ManualClock(10_000);
   readonly state: typeof SATURATED;
   readonly shed: string[] = [];
   readonly unread: [ageMillis: number, leftMillis: number][] = [];
+  /** The calls that have passed the stage. */
+  readonly begun = new Set<ServerCall>();
   readonly #pipeline;
   #open: { readonly at: number; readonly end: () => void }[] = [];
   #busyMillis = 0;
@@ -48,6 +62,8 @@ class Member {
     this.state = state;
     const overload = new Overload({
       clock: this.clock,
+      heldBytesMax: () => state.heldBytesMax,
+      coldCalls: state.coldCalls,
       gauges: {
         busyMillis: () => this.#busyMillis,
         hasQueue: () => state.hasQueue,
@@ -77,47 +93,74 @@ class Member {
         return 2;
       },
     });
-    const handler = this.#pipeline.method(`/etcdserverpb.KV/${method}`, { kind: "unary", handle: () => {} });
+    const handler = this.#pipeline.method(`/etcdserverpb.KV/${method}`, {
+      kind: "unary",
+      handle: (request) => void this.begun.add(request.call),
+    });
     // A put has its key in the same field.
     (handler as UnaryMethod).handle(call, encodeRangeRequest(rangeRequest(key)));
     return call;
   }
 
   pass(millis: number): void {
-    this.clock.time += millis;
     this.#busyMillis += this.state.busyShare * millis;
     if (this.state.applies) this.#appliedIndex++;
+    this.clock.time += millis;
     for (const { at, end } of this.#open) if (at <= this.clock.time) end();
     this.#open = this.#open.filter(({ at }) => at > this.clock.time);
+    this.clock.advance(0);
+    this.clock.settle();
   }
 
   /** Returns the number of rejected calls of each load. */
   offer(millis: number, ...loads: Load[]): number[] {
-    const rejected = loads.map(() => 0);
+    const sent = loads.map((): LocalCall[] => []);
     for (let step = 0; step < millis / STEP_MILLIS; step++) {
       for (const [at, load] of loads.entries())
-        for (let left = load.perStep ?? 1; left > 0; left--) if (!this.#offer(load, step)) rejected[at]!++;
+        for (let left = load.perStep ?? 1; left > 0; left--) sent[at]!.push(this.#offer(load, step));
       this.pass(STEP_MILLIS);
     }
-    return rejected;
+    return sent.map((calls) => calls.filter(isRejected).length);
   }
 
-  #offer(load: Load, n: number): boolean {
+  #offer(load: Load, n: number): LocalCall {
     const call = this.send(load);
     const answered = load.latencyMillis?.(n) ?? NO_DEADLINE;
     const canceled = load.cancelMillis ?? call.deadline - this.clock.time;
     const end = (): void => (answered <= canceled ? call.end() : call.cancel());
     if (!call.done) this.#open.push({ at: this.clock.time + Math.min(answered, canceled), end });
-    return call.error !== errors.tooManyRequests;
+    return call;
   }
 }
 
-/** A member whose flow of puts has just become overloaded, and has had about 50 calls a second served. */
+/** A member whose flow of puts has just become a flood, and has had about 50 calls a second served. */
 function overloaded(timeoutMillis: number): Member {
   const member = new Member();
   member.offer(10_000, { timeoutMillis, latencyMillis: () => 200 });
-  while (member.shed.length === 0) member.offer(STEP_MILLIS, { timeoutMillis });
+  for (let millis = 0; member.shed.length === 0; millis += STEP_MILLIS) {
+    assert.ok(millis < 10_000, "no call is rejected");
+    member.offer(STEP_MILLIS, { timeoutMillis, perStep: timeoutMillis < 1000 ? 10 : 2 });
+  }
   return member;
+}
+
+/** A member whose flow has lost a few calls without growing. Three calls are running, and there is no room for another. */
+function losing(): { member: Member; running: LocalCall[] } {
+  const member = new Member();
+  const send = (): LocalCall => member.send({ timeoutMillis: 5000 });
+  // A slow call makes the member count, and ends a period.
+  const endPeriod = (): void => {
+    member.pass(200);
+    member.send({ host: "other", ageMillis: 200 }).end();
+  };
+  endPeriod();
+  const calls = Array.from({ length: 6 }, send);
+  for (let left = 5000; left > 0; left -= 200) endPeriod();
+  for (const call of calls.splice(0, 3)) {
+    call.cancel();
+    endPeriod();
+  }
+  return { member, running: calls };
 }
 
 const IDLE = { busyShare: 0.1, hasQueue: false };
@@ -229,7 +272,7 @@ test("an overloaded flow is limited only while its resource is busy", () => {
   assert.deepEqual(member.offer(1000, { ...load, latencyMillis: () => 1500 }), [0]);
 });
 
-test("a queued call of an overloaded flow is late after a second, or half of its timeout", () => {
+test("a queued call of a flood is late after a second, or half of its timeout", () => {
   for (const [timeoutMillis, lateMillis] of [
     [5000, 1000],
     [400, 200],
@@ -238,7 +281,7 @@ test("a queued call of an overloaded flow is late after a second, or half of its
     let ticket: Ticket | undefined;
     for (; ticket === undefined; member.pass(STEP_MILLIS)) ({ ticket } = member.send({ timeoutMillis }));
     const other = member.send({ timeoutMillis, host: "other" }).ticket!;
-    const load = { timeoutMillis, perStep: 4 };
+    const load = { timeoutMillis, perStep: 10 };
     member.offer(lateMillis - 2 * STEP_MILLIS, load);
     assert.equal(ticket.isLate(member.clock.time), false);
     member.offer(2 * STEP_MILLIS, load);
@@ -277,6 +320,80 @@ test("a write that has waited too long to be read takes the unread ones with it,
     [[3, 48]],
   );
   assert.equal(member.shed.length - shed, 5);
+});
+
+test("a flood is rejected at once, but not while the code is cold", () => {
+  for (const [coldCalls, rejects] of [
+    [0, true],
+    [1000, true],
+    [5000, false],
+  ] as const)
+    assert.equal(new Member({ coldCalls }).offer(4500, { timeoutMillis: 5000, perStep: 8 })[0]! > 0, rejects);
+});
+
+test("workers are no flood, however close to their timeout they are served", () => {
+  const member = new Member();
+  // The first calls come before any is counted, so the flow grows as they are answered.
+  const calls = Array.from({ length: 480 }, () => member.send({ timeoutMillis: 5000 }));
+  for (let step = 0; step < 1000; step++) {
+    member.pass(STEP_MILLIS);
+    for (const call of calls.splice(0, 2)) {
+      call.end();
+      calls.push(member.send({ timeoutMillis: 5000 }));
+    }
+  }
+  assert.deepEqual(member.shed, []);
+});
+
+test("the excess of a flow that does not grow waits for room in the order of its arrival", () => {
+  const { member, running } = losing();
+  const [canceled, first, second] = [0, 1, 2].map(() => member.send({ timeoutMillis: 5000 }));
+  member.pass(1000);
+  canceled!.cancel();
+  for (const call of running) call.end();
+  const last = member.send({ timeoutMillis: 5000 });
+  member.pass(STEP_MILLIS);
+  assert.deepEqual(
+    [canceled!, first!, second!, last].map((call) => member.begun.has(call)),
+    [false, true, false, false],
+  );
+  assert.deepEqual([first!.done, second!.done, last.done], [false, false, false]);
+});
+
+test("a held call is rejected a second before its deadline, also if no other call arrives or ends", () => {
+  const { member } = losing();
+  const [call, shed] = [member.send({ timeoutMillis: 5000 }), member.shed.length];
+  member.offer(3900);
+  assert.equal(call.done, false);
+  member.offer(300);
+  assert.deepEqual([isRejected(call), member.begun.has(call)], [true, false]);
+  assert.deepEqual(member.shed.slice(shed), ["api write /registry/events"]);
+});
+
+test("held calls begin when the member has time", () => {
+  const { member } = losing();
+  const calls = [0, 1, 2].map(() => member.send({ timeoutMillis: 5000 }));
+  Object.assign(member.state, IDLE);
+  member.offer(500);
+  assert.ok(calls.every((call) => member.begun.has(call)));
+});
+
+test("held calls have a memory limit, and a canceled one frees its part", () => {
+  const { member } = losing();
+  member.state.heldBytesMax = 2.5 * CALL_BYTES;
+  const send = (): LocalCall => member.send({ timeoutMillis: 5000 });
+  const calls = [send(), send(), send()];
+  calls[0]!.cancel();
+  assert.deepEqual([...calls, send(), send()].map(isRejected), [false, false, true, false, true]);
+});
+
+test("a call that was read late and so times out young does not shorten the wait of the others", () => {
+  const { member } = losing();
+  const young = member.send({ timeoutMillis: 5000, ageMillis: 1200 });
+  young.cancel();
+  const call = member.send({ timeoutMillis: 5000 });
+  member.offer(3000);
+  assert.equal(call.done, false);
 });
 
 test("a member that keeps up counts no call", () => {

@@ -1,22 +1,27 @@
 // Rejects the excess of a client whose calls a standing queue makes too late (docs/limits.md, "Overload"). Otherwise the queue
 // would begin each request just before its client gives up. This file follows each call from its arrival to its end,
-// wherever it waits; saturation.ts measures the resources, and client-flow.ts judges each flow.
-import { Code, type EtcdError, errors } from "../../base/errors.ts";
+// wherever it waits; saturation.ts measures the resources, client-flow.ts judges each flow, and held-calls.ts keeps the calls
+// that wait for room in theirs.
+import { Code, errors } from "../../base/errors.ts";
 import { type OnLimit, OTHER } from "../../base/limits.ts";
 import type { ServerCall, Ticket } from "../../ports/call.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Check, Stage } from "../pipeline.ts";
+import type { Check, Stage, Wait } from "../pipeline.ts";
 import type { Request, Rpc } from "../request.ts";
 import { ClientFlow } from "./client-flow.ts";
+import { HeldCalls, type HeldCallsOptions } from "./held-calls.ts";
 import { FLOWS, isLeaseFlow, PREFIX_FLOWS_MAX, PROBE_FLOW } from "./request-flow.ts";
 import { type Gauges, PERIOD_MILLIS, Saturation, STANDING_MILLIS } from "./saturation.ts";
 
 const LOST: ReadonlySet<Code> = new Set([Code.Canceled, Code.DeadlineExceeded, Code.Unavailable]);
 /** The calls that have waited behind a flood are still late when it has ended. */
 const FADING_MILLIS = 4000;
+/** V8 compiles code that has run often. A member's rate of answers grows several times over during this many calls. */
+const COLD_CALLS = 5000;
 
 export type OverloadOptions = {
-  readonly clock: Pick<Clock, "now">;
+  readonly clock: HeldCallsOptions["clock"];
+  readonly heldBytesMax: () => number;
+  readonly coldCalls?: number | undefined;
   readonly gauges: Gauges;
   readonly onLimit: OnLimit;
 };
@@ -24,6 +29,9 @@ export type OverloadOptions = {
 export class Overload implements Stage {
   readonly #options: OverloadOptions;
   readonly #saturation: Saturation;
+  readonly #held: HeldCalls;
+  /** The calls that remain until the code counts as warm. */
+  #coldCalls: number;
   /** By client. A flow exists only while it has open calls or is overloaded. */
   readonly #flows = new Map<string, Map<string, ClientFlow>>();
   /** One call at a time shows whether the member is slow. */
@@ -40,12 +48,21 @@ export class Overload implements Stage {
   constructor(options: OverloadOptions) {
     this.#options = options;
     this.#saturation = new Saturation(options.gauges);
+    this.#coldCalls = options.coldCalls ?? COLD_CALLS;
+    this.#held = new HeldCalls({
+      clock: options.clock,
+      bytesMax: options.heldBytesMax,
+      isFull: (flow, ageMillis) => this.#isFull(flow, ageMillis),
+      judge: (now) => this.#judge(now),
+      rejected: ({ request, name }) => this.#report(request, name),
+    });
   }
 
   checkFor({ path }: Rpc): Check | undefined {
     const rule = FLOWS.get(path);
     if (rule === undefined) return undefined;
     return (request) => {
+      if (this.#coldCalls > 0) this.#coldCalls--;
       if (this.#isCounting(request)) return this.#admit(request, rule.flowOf(request), rule.writes);
       this.#uncounted++;
       request.call.ticket = this.#commonTicket;
@@ -66,23 +83,39 @@ export class Overload implements Stage {
     return arrived < this.#countsUntil;
   }
 
-  #admit(request: Request, wanted: string, writes: boolean): EtcdError | undefined {
+  #admit(request: Request, wanted: string, writes: boolean): ReturnType<Check> {
     if (wanted === PROBE_FLOW) return undefined;
-    const { call, arrived, owner } = request;
+    const { call, arrived } = request;
     this.#judge(arrived);
     // gRPC clients send headers ahead of messages, so this also shows how long a request has waited to be read.
     const started = call.started ?? arrived;
     const [flow, name] = this.#flowOf(request, wanted, writes, call.deadline - started);
-    if (this.#isMinor(flow) || !flow.isFull(arrived - started)) {
+    const ageMillis = arrived - started;
+    // A new call must not overtake the held ones.
+    if (flow.held === 0 && !this.#isFull(flow, ageMillis)) {
       call.ticket = this.#open(flow, started, call.deadline);
       return undefined;
     }
-    flow.refused(arrived);
     this.#countsUntil = arrived + STANDING_MILLIS;
+    const mayWait = ageMillis < flow.holdMillis || !this.#isFull(flow, ageMillis);
+    if (mayWait && this.#held.hasMemoryFor(request)) return this.#hold(request, flow, started, name);
+    flow.refused(arrived);
     const unread = writes && !isLeaseFlow(wanted) ? this.#rejectUnread(request, flow) : 0;
-    for (let left = 1 + unread; left > 0; left--)
-      this.#options.onLimit("waiting-requests", call.peer.remoteAddress, { client: owner, flow: name });
+    for (let left = 1 + unread; left > 0; left--) this.#report(request, name);
     return errors.tooManyRequests;
+  }
+
+  #hold({ call }: Request, flow: ClientFlow, started: number, name: string): Wait {
+    call.ticket = this.#open(flow, started, call.deadline);
+    return (request, resume) => this.#held.add(flow, { request, resume, started, name });
+  }
+
+  #report({ call, owner }: Request, name: string): void {
+    this.#options.onLimit("waiting-requests", call.peer.remoteAddress, { client: owner, flow: name });
+  }
+
+  #isFull(flow: ClientFlow, ageMillis: number): boolean {
+    return !this.#isMinor(flow) && flow.isFull(ageMillis);
   }
 
   /** A small flow suffers from the flood, and is not its cause. */
@@ -91,7 +124,7 @@ export class Overload implements Stage {
   }
 
   #open(flow: ClientFlow, started: number, deadline: number): Ticket {
-    flow.admitted(started);
+    flow.opened(started);
     return {
       isLate: (now) => {
         // The process may have been paused since the last arrival.
@@ -103,6 +136,7 @@ export class Overload implements Stage {
         const isServed = now <= deadline && (error === undefined || !LOST.has(error.code));
         const outcome = error === errors.tooManyRequests ? "rejected" : isServed ? "served" : "lost";
         flow.ended(outcome, now, started, deadline);
+        if (flow.held > 0) this.#held.wake(flow);
       },
     };
   }
@@ -113,7 +147,7 @@ export class Overload implements Stage {
    */
   #rejectUnread({ call, arrived }: Request, flow: ClientFlow): number {
     const { started = arrived, deadline } = call;
-    const time = arrived - flow.permittedMillis;
+    const time = arrived - flow.ageMillisMax;
     if (started >= time || !this.#mayRejectUnread) return 0;
     this.#mayRejectUnread = false;
     return call.rejectUnread?.(time, deadline + time - started) ?? 0;
@@ -130,9 +164,10 @@ export class Overload implements Stage {
       this.#uncounted,
       this.#options.gauges.unapplied(),
     );
+    const circumstances = { millis, isCold: this.#coldCalls > 0, uncounted: this.#uncounted };
     for (const [owner, flows] of this.#flows) {
       for (const [key, flow] of flows) {
-        flow.judge(now, millis);
+        flow.judge(now, circumstances);
         this.#sizeMax = Math.max(this.#sizeMax, flow.size);
         if (flow.isOver) flows.delete(key);
       }

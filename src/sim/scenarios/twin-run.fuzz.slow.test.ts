@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { nodeDigest } from "../../node/digest.ts";
 import { forEachSeed } from "../testing/seeds.ts";
-import { drawPlan, type Plan } from "../twin/plan.ts";
+import { CALL_MILLIS, drawImport, drawPlan, type Plan } from "../twin/plan.ts";
 import { play, playTwins } from "../twin/play.ts";
 
 /** This costs much less than a turn of the event loop. */
@@ -32,6 +32,43 @@ test("rejections need a saturated resource, spare small flows, are seldom regret
   if (seeds >= 100) assert.ok(gained > 0);
 });
 
+test("workers that wait for their answers lose only what cannot be served, on cold members too", async () => {
+  await forEachSeed({ short: 40, long: 600 }, async (random) => {
+    const plan = drawImport(random);
+    const { pattern, timeoutMillis } = plan.clients[0]!;
+    assert.ok(pattern.kind === "workers");
+    const shareInTime = async (rejects: boolean): Promise<number> => {
+      const { inTime, sent } = (await play(plan, { digest: nodeDigest(), turn }, rejects))[0]!;
+      return inTime / sent;
+    };
+    const [share, patientShare] = [await shareInTime(true), await shareInTime(false)];
+    // Each worker needs one answer per timeout. A rejection may come after half of it, and cold code is half as fast.
+    const servable = Math.min(1, timeoutMillis / CALL_MILLIS / pattern.workers);
+    const seen = `${share} of the calls are answered, and ${patientShare} without rejections\n${JSON.stringify(plan)}`;
+    assert.ok(share >= 0.9 * patientShare, seen);
+    assert.ok(share >= servable / 4, seen);
+  });
+});
+
+test("a flood is answered in time, and its excess is rejected at once", async () => {
+  for (const [coldness, millis] of [
+    [0, 20_000],
+    [0.5, 60_000],
+  ] as const)
+    for (const calls of ["put", "txn", "list"] as const)
+      for (const load of [1.5, 3]) {
+        const pattern = { kind: "steady", load, peak: { from: 0, to: 0, load } } as const;
+        const client = { host: "10.1.0.1", prefix: "/registry/events/", linkMillis: 0, member: 0 };
+        const clients = [{ ...client, calls, pattern, timeoutMillis: 5000 }];
+        const plan = { seed: 1, members: 1, millis, coldness, clients, faults: [] };
+        const outcomes = (await play(plan, { digest: nodeDigest(), turn }, true))[0]!;
+        const seen = JSON.stringify({ calls, load, coldness, outcomes });
+        assert.ok(outcomes.inTime * CALL_MILLIS > 0.7 * millis, seen);
+        // A mild flood stops growing before a cold member may recognize it, and is then held like workers.
+        if (coldness === 0 || load === 3) assert.ok(outcomes.atOnce > 0.7 * outcomes.rejected, seen);
+      }
+});
+
 test("a light client is not rejected beside workers whose rejected calls fill the thread", async () => {
   const both = { prefix: "/registry/events/", linkMillis: 0, member: 0 };
   const light = { kind: "steady", load: 0.1, peak: { from: 9000, to: 22_000, load: 0.5 } } as const;
@@ -40,7 +77,7 @@ test("a light client is not rejected beside workers whose rejected calls fill th
     { ...both, host: "10.1.0.1", calls: "list", pattern: light, timeoutMillis: 5000 },
     { ...both, host: "10.1.0.2", calls: "get", pattern: workers, timeoutMillis: 2000 },
   ];
-  const plan = { seed: 1, members: 1, millis: 22_000, clients, faults: [] };
+  const plan = { seed: 1, members: 1, millis: 22_000, coldness: 0, clients, faults: [] };
   const [lightClient] = await play(plan, { digest: nodeDigest(), turn }, true);
   assert.equal(lightClient!.rejected, 0);
 });
@@ -59,7 +96,11 @@ test("workers that come back after each rejection are admitted again a minute af
   );
   const rejectedUntil = async (millis: number): Promise<number> =>
     (
-      await play({ seed: 1, members: 1, millis, clients, faults: [] }, { digest: nodeDigest(), turn }, true)
+      await play(
+        { seed: 1, members: 1, millis, coldness: 0, clients, faults: [] },
+        { digest: nodeDigest(), turn },
+        true,
+      )
     )[1]!.rejected;
   const rejected = await rejectedUntil(70_000);
   assert.ok(rejected > 0);

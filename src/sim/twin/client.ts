@@ -13,6 +13,8 @@ export type Outcomes = {
   sent: number;
   inTime: number;
   rejected: number;
+  /** The rejections that came within a quarter of the timeout. */
+  atOnce: number;
   /** The rejections while no resource of the call was saturated. */
   needless: number;
   /** The rejections before the client had sent more than a small load. */
@@ -26,7 +28,7 @@ type Sent = { readonly at: number; readonly host: Host; call: LocalCall | undefi
 type Transfer = { readonly arrives: number; readonly arrived: () => void };
 
 export class TwinClient {
-  readonly outcomes: Outcomes = { sent: 0, inTime: 0, rejected: 0, needless: 0, whileSmall: 0 };
+  readonly outcomes: Outcomes = { sent: 0, inTime: 0, rejected: 0, atOnce: 0, needless: 0, whileSmall: 0 };
   readonly #plan: ClientPlan;
   readonly #hosts: readonly Host[];
   readonly #request: readonly [path: string, message: Uint8Array];
@@ -112,7 +114,7 @@ export class TwinClient {
     const isSlow = isRead && this.#plan.linkMillis > 0;
     const onEnd = (call: LocalCall): void => {
       if (!this.#end(sent)) return;
-      if (call.error === errors.tooManyRequests) this.#rejected(sent.host, isRead);
+      if (call.error === errors.tooManyRequests) this.#rejected(sent, isRead);
       else if (call.error === undefined && sent.host.now - sent.at <= timeoutMillis) this.outcomes.inTime++;
     };
     sent.call = sent.host.call(...this.#request, {
@@ -127,12 +129,13 @@ export class TwinClient {
     if (isSlow) this.#unread.add(sent.call);
   }
 
-  #rejected(host: Host, isRead: boolean): void {
+  #rejected({ host, at }: Sent, isRead: boolean): void {
     // A write waits for the log, which is as slow as the members that commit it.
     const resources = isRead
       ? [host.thread]
       : this.#hosts.flatMap(({ thread, disk, log }) => [thread, disk, log]);
     this.outcomes.rejected++;
+    if (4 * (host.now - at) <= this.#plan.timeoutMillis) this.outcomes.atOnce++;
     this.#unjudged.push({ at: host.now, resources });
     if (this.#isSmall) this.outcomes.whileSmall++;
   }

@@ -4,11 +4,13 @@ import { HeldMemory } from "../../base/held-memory.ts";
 import type { LocalCall } from "../../service/local-call.ts";
 import type { ProcessClock } from "../clock.ts";
 import { Machine, type MachineOptions } from "../machine.ts";
-import { CALL_MILLIS } from "./plan.ts";
+import { CALL_MILLIS, COLD_CALLS } from "./plan.ts";
 import { Utilization } from "./utilization.ts";
 
 /** Reading a request costs this share of serving it, also if it is then rejected. */
 const READ_SHARE = 0.05;
+/** The coldest code takes this many times longer. It reads slowly enough that a burst arrives like a flood. */
+const [COLD_READ_FACTOR, COLD_SERVE_FACTOR] = [16, 2];
 /** A slow log takes 200 large puts at a time. */
 const LOG_BYTES = 200 * 8192;
 
@@ -35,6 +37,10 @@ export class Host {
   readonly disk = new Utilization();
   /** In use while half of the bytes are pending that the log takes for one fsync. A slow fsync then limits large puts. */
   readonly log = new Utilization();
+  #coldness = 0;
+  /** The calls that this process has read, and those that it has served or applied. */
+  #reads = 0;
+  #serves = 0;
   #sampledAt = 0;
   #appendedBytes = 0;
   #memory = new HeldMemory();
@@ -53,7 +59,10 @@ export class Host {
     return this.machine.member.replica.clock as ProcessClock;
   }
 
-  async start(): Promise<void> {
+  /** See Plan for `coldness`. */
+  async start(coldness: number): Promise<void> {
+    [this.#coldness, this.#reads, this.#serves] = [coldness, 0, 0];
+    this.machine.memberOptions = { ...this.machine.memberOptions, coldCalls: coldness > 0 ? COLD_CALLS : 0 };
     this.#memory = new HeldMemory();
     if (!(await this.machine.start())) return;
     this.#socket = [];
@@ -65,7 +74,7 @@ export class Host {
     const { hub } = this.machine.member.replica;
     const notify = hub.notify.bind(hub);
     hub.notify = (slots) => {
-      this.#spend(1 - READ_SHARE);
+      this.#serve();
       notify(slots);
     };
   }
@@ -82,7 +91,7 @@ export class Host {
 
   call(path: string, message: Uint8Array, options: CallOptions): LocalCall {
     const { address, ageMillis, timeoutMillis, isRead, transfer } = options;
-    this.#spend(READ_SHARE);
+    this.#spend(READ_SHARE, COLD_READ_FACTOR, this.#reads++);
     const started = this.#clock.now() - ageMillis;
     const memory = this.#memory;
     let call: LocalCall | undefined;
@@ -90,12 +99,14 @@ export class Host {
     const queued = (bytes: number): void => {
       memory.responses += bytes - unreadBytes;
       if (unreadBytes === 0 && bytes > 0) {
-        this.#spend(1 - READ_SHARE);
+        this.#serve();
         transfer!(() => this.deliver(() => call!.read()));
       }
       unreadBytes = bytes;
     };
-    const sent = (): void => this.#spend(isRead ? 1 - READ_SHARE : 0);
+    const sent = (): void => {
+      if (isRead) this.#serve();
+    };
     call = this.machine.call(path, message, options.lost, {
       started,
       deadline: started + timeoutMillis,
@@ -123,7 +134,13 @@ export class Host {
     for (const resource of [this.thread, this.disk, this.log]) resource.sample(now);
   }
 
-  #spend(calls: number): void {
-    this.#clock.spend(calls * CALL_MILLIS * this.slowdown);
+  #serve(): void {
+    this.#spend(1 - READ_SHARE, COLD_SERVE_FACTOR, this.#serves++);
+  }
+
+  /** Code gets faster with each of its `runs`, not with time. */
+  #spend(calls: number, coldFactor: number, runs: number): void {
+    const cold = (coldFactor - 1) * this.#coldness * Math.max(0, 1 - runs / COLD_CALLS);
+    this.#clock.spend(calls * CALL_MILLIS * this.slowdown * (1 + cold));
   }
 }

@@ -4,6 +4,8 @@ import type { SeededRandom } from "../random.ts";
 
 /** The thread time of a call. A slow member needs few calls for an overload, which keeps a history cheap. */
 export const CALL_MILLIS = 25;
+/** A new process needs this many calls to compile its code. Like a real one, it could serve them in about ten seconds. */
+export const COLD_CALLS = 400;
 
 /** Loads are multiples of what a member's thread can serve. */
 export type Pattern =
@@ -35,6 +37,8 @@ export type Plan = {
   readonly seed: number;
   readonly members: number;
   readonly millis: number;
+  /** How much slower than usual the members are at first, from 0 to 1. At 0 they have been serving for a long time. */
+  readonly coldness: number;
   readonly clients: readonly ClientPlan[];
   readonly faults: readonly FaultPlan[];
 };
@@ -51,7 +55,7 @@ export function drawPlan(random: SeededRandom): Plan {
     const kind = random.pick(["steady", "steady", "steady", "burst", "workers"] as const);
     if (kind === "burst") return { kind, at: random.below(millis / 2), calls: random.between(20, 400) };
     if (kind === "workers")
-      return { kind, workers: random.pick([1, 10, 50, 150]), pauseMillis: random.pick([50, 1000, 4000]) };
+      return { kind, workers: random.pick([1, 10, 50, 150]), pauseMillis: random.pick([0, 50, 1000, 4000]) };
     const load = random.pick([0.02, 0.1, 0.3]);
     const peak = random.pick(isHeavy ? [0.7, 1, 1.2, 2, 2, 4] : [load, 0.5]);
     return { kind, load, peak: { ...period(18_000), load: peak } };
@@ -74,7 +78,25 @@ export function drawPlan(random: SeededRandom): Plan {
     const isOutage = kind === "pause" || kind === "failover" || kind === "cold start";
     return { kind, ...period(isOutage ? 4000 : 12_000), size: random.fraction() };
   });
-  return { seed: random.below(1 << 30), members, millis, clients: clients.filter(isDistinct), faults };
+  const [seed, coldness] = [random.below(1 << 30), random.once(4) ? random.fraction() : 0];
+  return { seed, members, millis, coldness, clients: clients.filter(isDistinct), faults };
+}
+
+/** Draws workers that send their next call as soon as the last one has ended, up to twice as many as can be served in time. */
+export function drawImport(random: SeededRandom): Plan {
+  const timeoutMillis = random.pick([2000, 5000, 5000]);
+  const workers = random.between(timeoutMillis / 4 / CALL_MILLIS, (2 * timeoutMillis) / CALL_MILLIS);
+  const client: ClientPlan = {
+    host: "10.1.0.1",
+    prefix: "/registry/pods/",
+    calls: random.pick(["put", "put", "large put", "txn", "get", "list"] as const),
+    pattern: { kind: "workers", workers, pauseMillis: 0 },
+    timeoutMillis,
+    linkMillis: 0,
+    member: 0,
+  };
+  const [members, coldness] = [random.once(4) ? 3 : 1, random.once(3) ? 0 : random.fraction()];
+  return { seed: random.below(1 << 30), members, millis: 30_000, coldness, clients: [client], faults: [] };
 }
 
 /** A member cannot tell two programs apart if they have the same host, prefix and deadline, so they are one client. */

@@ -68,7 +68,11 @@ export async function play(plan: Plan, { digest, turn }: Platform, rejects: bool
     (member) => new Host({ ...shared, member, random: random.fork() }),
   );
   const stepper = new Stepper(clock, turn);
-  await stepper.finish("the start", Promise.all(hosts.map((host) => host.start())), DRAIN_MILLIS);
+  await stepper.finish(
+    "the start",
+    Promise.all(hosts.map((host) => host.start(plan.coldness))),
+    DRAIN_MILLIS,
+  );
   await stepper.until(() => hosts.some(({ machine }) => machine.leadsTerm > 0), DRAIN_MILLIS);
   const began = clock.now();
   for (const host of hosts) host.began = began;
@@ -120,10 +124,5 @@ async function inject(
   else machine.kill();
   await sleep(clock, to - from);
   if (kind === "pause") return machine.resume();
-  const host = hosts.find((each) => each.machine === machine)!;
-  await host.start();
-  // The code of a new process is not compiled yet.
-  return during(3000, (share = 1) => {
-    host.slowdown = 1 + 2 * size * (1 - share);
-  });
+  await hosts.find((each) => each.machine === machine)!.start(size);
 }
