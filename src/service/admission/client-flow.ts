@@ -86,9 +86,10 @@ export class ClientFlow {
   /** Whether there is no room for a call that has waited for `ageMillis`, to be read or as a held call. */
   isFull(ageMillis: number): boolean {
     const permitted = this.#permittedMillis;
-    const running = this.#counts.open - this.held;
-    if (running <= 0 || permitted === Number.POSITIVE_INFINITY) return false;
-    return (running * SECOND) / this.#counts.capacity > permitted || ageMillis > this.ageMillisMax;
+    const { open, capacity } = this.#counts;
+    if (open === 0 || permitted === Number.POSITIVE_INFINITY) return false;
+    // Calls that end as they begin always leave room, and the age alone keeps them from beginning too late.
+    return ((open - this.held) * SECOND) / capacity > permitted || ageMillis > this.ageMillisMax;
   }
 
   /** Whether a queued call must be rejected. */

@@ -370,6 +370,14 @@ test("a held call is rejected a second before its deadline, also if no other cal
   assert.deepEqual(member.shed.slice(shed), ["api write /registry/events"]);
 });
 
+test("a held call that is too old is rejected, even if nothing else runs", () => {
+  const { member, running } = losing();
+  const calls = [0, 1, 2].map(() => member.send({ timeoutMillis: 5000 }));
+  for (const each of running) each.end();
+  member.pass(4500);
+  assert.deepEqual(calls.map(isRejected), [true, true, true]);
+});
+
 test("held calls begin when the member has time", () => {
   const { member } = losing();
   const calls = [0, 1, 2].map(() => member.send({ timeoutMillis: 5000 }));

@@ -42,11 +42,12 @@ test("workers that wait for their answers lose only what cannot be served, on co
       return inTime / sent;
     };
     const [share, patientShare] = [await shareInTime(true), await shareInTime(false)];
-    // Each worker needs one answer per timeout. A rejection may come after half of it, and cold code is half as fast.
-    const servable = Math.min(1, timeoutMillis / CALL_MILLIS / pattern.workers);
+    const servedWithin = (millis: number): number => Math.min(1, millis / CALL_MILLIS / pattern.workers);
     const seen = `${share} of the calls are answered, and ${patientShare} without rejections\n${JSON.stringify(plan)}`;
-    assert.ok(share >= 0.9 * patientShare, seen);
-    assert.ok(share >= servable / 4, seen);
+    // Once a flow has lost calls, the last second of its timeout is kept for serving them.
+    assert.ok(share >= 0.9 * patientShare * servedWithin(timeoutMillis - 1000), seen);
+    // A rejection may come after half of the timeout, and reading the rejected calls takes up to a fifth of the thread.
+    assert.ok(share >= servedWithin(timeoutMillis) / 3 / (1 + plan.coldness), seen);
   });
 });
 
