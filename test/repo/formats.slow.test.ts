@@ -74,6 +74,7 @@ const SUMS: Readonly<Record<string, string>> = {
   "0.1.0/transfer.json.gz": "d19fd29ad307f295",
   "0.2.0/backup.json.gz": "a91ba148b3f3560f",
   "0.2.0/doctor.json.gz": "e106351e3a5d9733",
+  "0.3.0-aa6deacf/directory.json.gz": "927a7d43d85efae1",
   "0.3.0/backup.json.gz": "fa8b5d4ea2b4fb4b",
 };
 const NEW_FIXTURES = "run: node dist/scripts/generate/format-fixtures.js NEXT-VERSION FORMAT";
