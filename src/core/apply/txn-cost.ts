@@ -39,13 +39,31 @@ const NESTED_OPS_MAX = 16_384;
 /** Counting this many keys costs one step, because the index counts whole leaves at a time. */
 const KEYS_COUNTED_PER_STEP = 16;
 const KEYS_PER_SLICE = 512;
+/** A branch that reads up to this many single keys is not checked, because that would take longer than applying it. */
+const FEW_READS_MAX = 16;
 
 type KeyRange = { readonly key: Uint8Array; readonly rangeEnd: Uint8Array };
 const ALL_KEYS: KeyRange = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
-/** Returns false for a typical txn, which uses only single keys and needs neither of the checks in this file. */
+/** Returns false for a typical txn, which uses only single keys, reads few of them, and needs neither of the checks in this file. */
 export function mayBeExpensive({ compare, success, failure }: TxnRequest): boolean {
-  return compare.some(isOverRange) || success.some(mayUseMany) || failure.some(mayUseMany);
+  return compare.some(isOverRange) || isExpensive(success) || isExpensive(failure);
+}
+
+function isExpensive(branch: readonly RequestOp[]): boolean {
+  return branch.some(mayUseMany) || hasManyReads(branch);
+}
+
+/** Reads of single keys also add up: to a large response, or to more pinned revisions than OLD_RANGES_MAX. */
+function hasManyReads(branch: readonly RequestOp[]): boolean {
+  if (branch.length <= FEW_READS_MAX) return false;
+  let reads = 0;
+  return branch.some((op) => isRead(op) && ++reads > FEW_READS_MAX);
+}
+
+function isRead({ request: op }: RequestOp): boolean {
+  if (op?.case === "requestPut" || op?.case === "requestDeleteRange") return op.value.prevKv;
+  return op?.case === "requestRange";
 }
 
 /**
@@ -165,7 +183,8 @@ export function* checkResponseSize(
   pace: Pace,
 ): Steps<EtcdError | undefined> {
   const { compare, success, failure } = request;
-  if (!success.some(mayReadMany) && !failure.some(mayReadMany) && !compare.some(isOfValue)) return undefined;
+  const readsMany = [success, failure].some((branch) => branch.some(mayReadMany) || hasManyReads(branch));
+  if (!readsMany && !compare.some(isOfValue)) return undefined;
   const { budget, store, reader } = context;
   const source = { view: store, reader, at: store.currentRevision };
   const pin = store.pin(source.at);
@@ -202,6 +221,7 @@ function mayReadMany(op: RequestOp): boolean {
 /** Returns the range of keys that an operation reads into the response. */
 function rangeReadBy({ request: op }: RequestOp): RangeRequest | undefined {
   if (op?.case === "requestRange") return op.value.countOnly ? undefined : op.value;
+  if (op?.case === "requestPut" && op.value.prevKv) return { ...createRangeRequest(), key: op.value.key };
   if (op?.case !== "requestDeleteRange" || !op.value.prevKv) return undefined;
   return { ...createRangeRequest(), key: op.value.key, rangeEnd: op.value.rangeEnd };
 }

@@ -208,3 +208,14 @@ test("a long list of leases is built in steps, the next to expire first", async 
     expected,
   );
 });
+
+test("the limit on ranges at a revision also holds for single keys, if --max-txn-ops allows that many", async () => {
+  const serving = await Serving.start({ txnOpsMax: 20_000, requestBytesMax: 1 << 20 });
+  const old = op.range(rangeRequest("none", "", { revision: await serving.put("a", "") }));
+  const errorOf = async (count: number): Promise<unknown> => {
+    const call = serving.begin("KV/Txn", encodeTxnRequest(txnOf([], [WRITE, ...times(count, () => old)])));
+    await serving.until(call.ended);
+    return call.error;
+  };
+  assert.deepEqual([await errorOf(16_384), await errorOf(16_385)], [undefined, errors.tooManyOps]);
+});
