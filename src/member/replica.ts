@@ -80,7 +80,7 @@ export class Replica {
   readonly slowLog: SlowLog;
   /** Runs long reads in slices. */
   readonly pacedWork: PacedWork;
-  readonly longReads: LongReads = new LongReads(this);
+  readonly longReads: LongReads;
   readonly ownDamage: OwnDamage;
   readonly proposer: Proposer;
   readonly proposals = new Proposals();
@@ -115,6 +115,7 @@ export class Replica {
       (file) => this.store.liveBytesOf(file),
     );
     this.pacedWork = new PacedWork(parts.clock, this.timeBudget, this.ownDamage);
+    this.longReads = new LongReads(this);
     this.proposer = new Proposer(this, parts.firstRequestId);
   }
 
