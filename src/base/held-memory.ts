@@ -19,8 +19,17 @@ export type MemoryLimits = {
   readonly connectionUploadBytesMax: number;
   /** Limit on incomplete input that flow control does not cover: HTTP bodies, header blocks and handshakes. */
   readonly unfinishedBytesMax: number;
-  /** Limit on responses that clients have not read yet. Above it, the slowest readers are disconnected. */
+  /**
+   * Limit on responses that clients have not read yet. Above it, large responses wait before they are encoded, and the
+   * slowest readers are disconnected.
+   */
   readonly responseBytesMax: number;
+  /** Limit on the response to a write, and on the large ones that are unread. Above it, the response is refused. */
+  readonly replyBytesMax: number;
+  /** Limit on a watcher's events of one revision, which are encoded together. Above it, the watcher is canceled. */
+  readonly revisionBytesMax: number;
+  /** Limit on the entries that wait for a quorum or for the disk. The limits on their way there are parts of it. */
+  readonly entryBytesMax: number;
   /**
    * Limit on fully encoded range responses that clients have not read yet. Above it, range responses are encoded
    * incrementally.
@@ -35,6 +44,11 @@ export const CALL_BYTES = 4 << 10;
 
 const MIB = 1 << 20;
 
+/** The memory of a busy member without data, apart from its buffers (decision 311). */
+export const BASE_BYTES: number = 96 * MIB;
+/** A response up to this size never waits for memory. The limit on requests bounds the number of such responses. */
+export const PROMPT_RESPONSE_BYTES_MAX: number = 64 << 10;
+
 export const MEMORY_LIMITS: MemoryLimits = {
   requestBytesMax: 512 * MIB,
   connectionRequestBytesMax: 256 * MIB,
@@ -42,17 +56,22 @@ export const MEMORY_LIMITS: MemoryLimits = {
   connectionUploadBytesMax: 48 * MIB,
   unfinishedBytesMax: 128 * MIB,
   responseBytesMax: 1024 * MIB,
+  replyBytesMax: 256 * MIB,
+  revisionBytesMax: Number.POSITIVE_INFINITY,
+  entryBytesMax: 512 * MIB,
   listBytesMax: 64 * MIB,
   rowCacheBytesMax: 64 * MIB,
 };
 
-/** A member with at least this much memory gets the full default limits. */
+/** A member with at least this much memory gets the full limits on requests, and the full caches. */
 const FULL_MEMORY_BYTES = 4096 * MIB;
 /**
  * The smallest fraction of the default limits. Even a tiny member must accept a few requests of the default maximum
  * size.
  */
 const SHARE_MIN = 1 / 64;
+/** A member with less memory beyond BASE_BYTES gets the limits for this much. */
+const SPARE_BYTES_MIN = 64 * MIB;
 /** Enough for 500 TLS handshakes, in case all clients of a small member reconnect at the same time. */
 const UNFINISHED_BYTES_MIN = 32 * MIB;
 
@@ -62,17 +81,31 @@ export function memoryShare(memoryBytes: number): number {
 }
 
 /**
- * Returns the limits for a member with this much memory. Below 4 GiB they scale down proportionally, but a connection
- * can always hold two messages of `messageBytesMax`.
+ * Returns the limits for a member with this much memory. Those on large data are parts of what BASE_BYTES leaves, of
+ * which the index may take half. Each has room for at least two messages of `messageBytesMax`, or makes them take turns.
  */
 export function memoryLimits(memoryBytes: number, messageBytesMax = 0): MemoryLimits {
   const needed = (2 * messageBytesMax) / MEMORY_LIMITS.connectionRequestBytesMax;
   const share = Math.min(1, Math.max(needed, memoryShare(memoryBytes)));
-  const scaled = Object.entries(MEMORY_LIMITS).map(([name, bytes]) => [name, Math.floor(bytes * share)]);
-  const limits = Object.fromEntries(scaled) as MemoryLimits;
-  // Parsing a JSON message takes many times its size: the text, its buffer and its decoded form are all in memory.
-  const unfinishedBytesMax = Math.max(limits.unfinishedBytesMax, UNFINISHED_BYTES_MIN, 16 * messageBytesMax);
-  return { ...limits, unfinishedBytesMax };
+  const scaled = (name: keyof MemoryLimits): number => Math.floor(share * MEMORY_LIMITS[name]);
+  const spareBytes = Math.max(SPARE_BYTES_MIN, memoryBytes - BASE_BYTES);
+  const part = (name: keyof MemoryLimits, divisor: number, messages: number): number =>
+    Math.min(MEMORY_LIMITS[name], Math.max(Math.floor(spareBytes / divisor), messages * messageBytesMax));
+  return {
+    requestBytesMax: scaled("requestBytesMax"),
+    connectionRequestBytesMax: scaled("connectionRequestBytesMax"),
+    // An upload is copied into its entry, into the log's buffer and into a message to each member.
+    uploadBytesMax: part("uploadBytesMax", 20, 0),
+    connectionUploadBytesMax: part("connectionUploadBytesMax", 80, 0),
+    // Parsing a JSON message takes many times its size: the text, its buffer and its decoded form are all in memory.
+    unfinishedBytesMax: Math.max(scaled("unfinishedBytesMax"), UNFINISHED_BYTES_MIN, 16 * messageBytesMax),
+    responseBytesMax: part("responseBytesMax", 8, 4),
+    replyBytesMax: part("replyBytesMax", 15, 2),
+    revisionBytesMax: part("revisionBytesMax", 4, 4),
+    entryBytesMax: part("entryBytesMax", 4, 8),
+    listBytesMax: scaled("listBytesMax"),
+    rowCacheBytesMax: scaled("rowCacheBytesMax"),
+  };
 }
 
 export class HeldMemory {
@@ -84,12 +117,18 @@ export class HeldMemory {
   requests = 0;
   /** The bytes in `requests` that belong to fully received requests, which can complete without further input. */
   running = 0;
+  /** Code that lowers it must call `wakeIfRoom` afterwards. */
   responses = 0;
   lists = 0;
   /** The current cache of encoded rows. */
   rowCache: { readonly bytes: number } = { bytes: 0 };
   /** When the oldest input arrived that still waits to be handled. Renewals of leases may be behind it. */
   inputWaitsSince: number = Number.POSITIVE_INFINITY;
+  /** The sweeps that have found responses waiting, since there last was room for them. */
+  sweepsWithoutRoom = 0;
+  /** The number of responses that wait for room, and how to tell their queue (member/reads/response-room.ts). */
+  waitingResponses = 0;
+  onRoom: () => void = () => {};
 
   constructor(limits: Partial<MemoryLimits> = {}, onLimit: OnLimit = () => {}) {
     this.onLimit = onLimit;
@@ -98,5 +137,18 @@ export class HeldMemory {
       () => this.limits.unfinishedBytesMax,
       () => onLimit("unfinished-input"),
     );
+  }
+
+  get isFull(): boolean {
+    return this.responses > this.limits.responseBytesMax;
+  }
+
+  /** Whether a large response may be encoded now. It must not overtake those that wait. */
+  get hasRoom(): boolean {
+    return this.waitingResponses === 0 && !this.isFull;
+  }
+
+  wakeIfRoom(): void {
+    if (this.waitingResponses > 0 && !this.isFull) this.onRoom();
   }
 }

@@ -9,6 +9,8 @@ export type Pace = {
   left: number;
   /** Set by a computation that yields to wait for cold values. The caller must not resume it until they are read. */
   cold?: ColdDataError | undefined;
+  /** Set by a computation that yields to wait for something else. The caller passes it the function that resumes it. */
+  wait?: ((resume: () => void) => void) | undefined;
 };
 
 /** A computation that yields whenever its pace (its budget of steps) is used up. */

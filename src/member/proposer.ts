@@ -93,7 +93,8 @@ export class Proposer {
   #propose(field: RequestField, body: Uint8Array, waiter: Waiter, by: Author, call?: Origin): void {
     const { engine, proposals, applyContext, options, counters, clock } = this.#replica;
     const isOverloaded =
-      engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX || !proposals.admits(body.length);
+      engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX ||
+      !proposals.admits(body.length, applyContext.budget.memory.limits.entryBytesMax);
     if (isOverloaded && call?.inner !== "cleanup") {
       counters.onLimit("pending-writes");
       waiter.failed(errors.tooManyRequests);

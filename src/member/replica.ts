@@ -5,6 +5,7 @@ import { must } from "../base/assert.ts";
 import type { MemberId } from "../base/brand.ts";
 import type { ColdCall } from "../base/cold-data.ts";
 import { errors } from "../base/errors.ts";
+import type { HeldMemory } from "../base/held-memory.ts";
 import { Signal } from "../base/signal.ts";
 import type { ApplyContext } from "../core/apply/context.ts";
 import type { Membership } from "../core/cluster/membership.ts";
@@ -29,6 +30,7 @@ import { APPLY_GAP_MAX, Proposer } from "./proposer.ts";
 import { LongReads } from "./reads/long-reads.ts";
 import { OwnDamage } from "./reads/own-damage.ts";
 import { PacedWork } from "./reads/paced-work.ts";
+import { ResponseRoom } from "./reads/response-room.ts";
 import { retryLater } from "./reads/retry-later.ts";
 import { APPLY_TIMEOUT_MILLIS, AppliedWaits, type ReadWaiter } from "./requests/applied-waits.ts";
 import { Proposals } from "./requests/proposals.ts";
@@ -74,6 +76,9 @@ export class Replica {
   readonly lessor: Lessor;
   readonly membership: Membership;
   readonly applyContext: ApplyContext;
+  /** The memory that is held for clients, and its limits. */
+  readonly memory: HeldMemory;
+  readonly responseRoom: ResponseRoom;
   readonly counters: Counters = new Counters();
   readonly timings: Timings;
   readonly rangeTimer: RangeTimer;
@@ -104,6 +109,8 @@ export class Replica {
     this.lessor = parts.lessor;
     this.membership = parts.membership;
     this.applyContext = parts.applyContext;
+    this.memory = parts.applyContext.budget.memory;
+    this.responseRoom = new ResponseRoom(parts.clock, this.memory);
     this.applyContext.budget.onTooLarge = () => this.counters.onLimit("answer-size");
     this.#onFatal = parts.onFatal;
     this.timings = new Timings(parts.metrics);
@@ -187,6 +194,11 @@ export class Replica {
   }
 }
 
+/** The backlogs of four members fit into their leader's limit on uncommitted entries, if all have the same memory. */
+function backlogBytesMax({ memory }: Replica): number {
+  return memory.limits.entryBytesMax / 4;
+}
+
 /** Whether this member's own proposals wait for its thread. Half of an even share of the unapplied entries is enough. */
 export function hasOwnEntries({ engine, membership, proposals }: Replica): boolean {
   const unapplied = engine.committedIndex - engine.appliedIndex;
@@ -201,6 +213,8 @@ export function isBacklogged(replica: Replica, kind: keyof typeof BACKLOG_MAX): 
   // Without a leader nothing is applied, and a write must reach the gate to learn why.
   if (kind === "others" && proposals.fill("thread") >= 1 && engine.leader !== 0n)
     if (proposals.fill("log") >= 1 || hasOwnEntries(replica)) return true;
+  if (kind === "others" && engine.leader !== 0n && proposals.backlogBytes >= backlogBytesMax(replica))
+    return true;
   const backlog = kind === "locks" ? proposals.lockBacklog : proposals.backlog - proposals.lockBacklog;
   return backlog >= BACKLOG_MAX[kind] || engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX;
 }

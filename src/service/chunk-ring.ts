@@ -15,7 +15,7 @@ export class ChunkRing {
   #given = 0;
   #updates = 0;
 
-  /** `memory` must be shared between threads. It is divided into chunks of `chunkBytes`. */
+  /** `memory` must be shared between threads if the digest uses one. It is divided into chunks of `chunkBytes`. */
   constructor(call: ServerCall, digest: StreamDigest, memory: Uint8Array, chunkBytes: number) {
     this.#call = call;
     this.#digest = digest;
@@ -38,8 +38,11 @@ export class ChunkRing {
       if (this.#digest.updatesDone <= before) return undefined;
       if (this.#given - this.#call.unsentBytes < this.#givenAt[place]!) return undefined;
     }
-    if (bytes > this.#chunkBytes) return new Uint8Array(new SharedArrayBuffer(bytes));
-    return this.#chunks[place];
+    const chunk = this.#chunks[place]!;
+    if (bytes <= this.#chunkBytes) return chunk;
+    return new Uint8Array(
+      new (chunk.buffer instanceof SharedArrayBuffer ? SharedArrayBuffer : ArrayBuffer)(bytes),
+    );
   }
 
   /**

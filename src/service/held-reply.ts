@@ -3,11 +3,11 @@
 import type { ResponseBudget } from "../core/apply/response-budget.ts";
 import type { MessageSource, ServerCall } from "../ports/call.ts";
 
-/** Smaller responses are not counted. */
+/** Smaller responses, and those for which the budget has no room, count among all unread responses instead. */
 const SMALL_REPLY_BYTES_MAX = 256 << 10;
 
 export function sendReply(call: ServerCall, reply: Uint8Array, budget: ResponseBudget): void {
-  if (reply.length <= SMALL_REPLY_BYTES_MAX) call.send(reply);
+  if (reply.length <= SMALL_REPLY_BYTES_MAX || !budget.canHold(reply.length)) call.send(reply);
   else call.sendFrom(new HeldReply(reply, budget));
   call.end();
 }

@@ -40,7 +40,12 @@ const CHUNK_BYTES = 1 << 20;
  * steps stay short.
  */
 const CHUNK_BYTES_FIRST = 32 << 10;
-const RING_BYTES = 4 * CHUNK_BYTES;
+const RING_CHUNKS = 4;
+/**
+ * A member with a lower limit on unread responses uses shorter chunks. It also hashes them itself, because the hashing
+ * thread has a heap of its own, and V8 does not count the shared memory that it needs when it decides to collect.
+ */
+const SMALL = { responseBytesMax: 64 << 20, chunkBytes: 256 << 10 } as const;
 /** The stream pauses while the client has more than this many unread bytes. onDrain resumes it. */
 const BUFFERED_BYTES_MAX = 1 << 20;
 /**
@@ -148,11 +153,19 @@ export class Snapshots {
 
   #stream(call: ServerCall, copy: Copy | undefined): void {
     const { replica } = this.#parts;
+    const isSmall = replica.memory.limits.responseBytesMax < SMALL.responseBytesMax;
+    const chunkBytes = isSmall ? SMALL.chunkBytes : CHUNK_BYTES;
+    const ringBytes = RING_CHUNKS * chunkBytes;
+    if (!call.keep(ringBytes + WINDOW_BYTES)) {
+      copy?.release();
+      call.fail(errors.tooManyRequests);
+      return;
+    }
     // The output ring buffer and the read buffer share one allocation, so that values are copied within that allocation.
-    const area = new Uint8Array(new SharedArrayBuffer(RING_BYTES + WINDOW_BYTES));
-    const values = new ValueWindow(replica.log.values, area, RING_BYTES);
-    const backup = openBackup(replica, CHUNK_BYTES, values, copy?.state);
-    new SnapshotStream(this.#parts, call, backup, area.subarray(0, RING_BYTES), copy).resume();
+    const area = new Uint8Array(new (isSmall ? ArrayBuffer : SharedArrayBuffer)(ringBytes + WINDOW_BYTES));
+    const values = new ValueWindow(replica.log.values, area, ringBytes);
+    const backup = openBackup(replica, chunkBytes, values, copy?.state);
+    new SnapshotStream(this.#parts, call, backup, area.subarray(0, ringBytes), copy).resume();
   }
 }
 
@@ -206,8 +219,9 @@ class SnapshotStream {
     this.#replica = replica;
     this.#call = call;
     this.#backup = backup;
-    this.#digest = digest.sha256Stream((error) => this.#fail(error), replica.store.liveBytes);
-    this.#ring = new ChunkRing(call, this.#digest, memory, CHUNK_BYTES);
+    const sharedBytes = memory.buffer instanceof SharedArrayBuffer ? replica.store.liveBytes : 0;
+    this.#digest = digest.sha256Stream((error) => this.#fail(error), sharedBytes);
+    this.#ring = new ChunkRing(call, this.#digest, memory, memory.length / RING_CHUNKS);
     this.#started = replica.clock.now();
     this.#next = () => {
       this.#waiting = false;

@@ -7,8 +7,10 @@ import { concatBytes, totalLength } from "../base/bytes.ts";
 import { IdMap } from "../base/client-maps.ts";
 import { ColdDataError } from "../base/cold-data.ts";
 import { Code, codeName, type EtcdError, errors } from "../base/errors.ts";
+import { PROMPT_RESPONSE_BYTES_MAX } from "../base/held-memory.ts";
 import type { Pace, Steps } from "../base/pace.ts";
 import { type EventBatch, Filter, type Watcher, type WatchSink, watchRange } from "../core/watch/hub.ts";
+import { RevisionTooLargeError } from "../core/watch/slice.ts";
 import { retryLater } from "../member/reads/retry-later.ts";
 import type { Replica } from "../member/replica.ts";
 import type { Callers } from "../member/requests/callers.ts";
@@ -127,7 +129,8 @@ class WatchStream implements RequestStream, WatchSink {
   }
 
   get full(): boolean {
-    return this.#awaitsData || this.#call.bufferedBytes > BUFFERED_BYTES_MAX;
+    const bytesMax = this.#replica.memory.hasRoom ? BUFFERED_BYTES_MAX : PROMPT_RESPONSE_BYTES_MAX;
+    return this.#awaitsData || this.#call.bufferedBytes > bytesMax;
   }
 
   get awaitsData(): boolean {
@@ -201,6 +204,12 @@ class WatchStream implements RequestStream, WatchSink {
 
   unreadable(watcher: Watcher, error: Error): boolean {
     if (this.#call.done) return false;
+    if (error instanceof RevisionTooLargeError) {
+      // Clients know only this way to learn that they cannot get some events, and must list the keys instead.
+      this.#replica.counters.onLimit("answer-size", this.#call.peer.remoteAddress);
+      this.compacted(watcher, error.nextRevision);
+      return false;
+    }
     if (this.#awaitsData && error instanceof ColdDataError) return true;
     const refusal = retryLater(this.#replica.ownDamage, error, this.#resume, this.#call);
     if (refusal === undefined) this.#awaitsData = true;

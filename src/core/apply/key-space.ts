@@ -25,7 +25,7 @@ import { type ApplyContext, offsetInFile } from "./context.ts";
 import { headerOf } from "./header.ts";
 import { keysScanned, type LaterRange, laterRange, mustDefer, type Reads } from "./later-range.ts";
 import { RESPONSE_ROWS_MAX } from "./response-budget.ts";
-import { keyValuesOf, rowBytes } from "./rows.ts";
+import { keyValuesOf, mustWait, rowBytes } from "./rows.ts";
 
 const NO_FILE = 0 as FileNumber;
 /**
@@ -164,7 +164,7 @@ export function deleteLeased(context: ApplyContext, txn: WriteTxn, lease: LeaseI
   }
 }
 
-/** Returns false if the value is damaged or cold. */
+/** Returns false if the value is damaged or cold, or must wait for memory. */
 function readPrevious(context: ApplyContext, slot: Slot, response: PutResponse): boolean {
   const { scratch } = context;
   scratch.length = 0;
@@ -181,8 +181,9 @@ function laterPrevious(txn: WriteTxn, { key }: PutRequest, response: PutResponse
   return laterRange({ ...createRangeRequest(), key }, fill, txn.readRevision, txn.changes || undefined);
 }
 
-/** Returns undefined if a value is damaged or cold. */
+/** Returns undefined if a value is damaged or cold, or if the rows must wait for memory. */
 function soundRows(context: ApplyContext, rows: SlotList): KeyValue[] | undefined {
+  if (context.budget.isOpen && mustWait(context, rows, KeyValueForm.Full)) return undefined;
   try {
     return keyValuesOf(context, rows, KeyValueForm.Full);
   } catch (error) {

@@ -1,6 +1,7 @@
 // Deferred ranges and `prev_kv` lists, whose rows are read after their write has been applied. Only the member with the
 // waiting client reads the rows. If it read them during apply, a long read would make it fall behind the others.
-// A read that meets damaged data is deferred too, so that the write does not wait for the repair.
+// A read that meets damaged data is deferred too, so that the write does not wait for the repair. So is a large one while
+// unread responses fill their memory.
 import type { Revision } from "../../base/brand.ts";
 import { copyBytes } from "../../base/bytes.ts";
 import { isSingleKey } from "../../base/key.ts";

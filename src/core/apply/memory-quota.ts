@@ -1,6 +1,7 @@
 // The memory quota: the part of a member's memory limit that keys, revisions and leases may take (decision 311). It
 // raises NOSPACE before the kernel or V8 would end the process. Members may have different limits, so it must never
 // affect how an entry is applied.
+import { BASE_BYTES } from "../../base/held-memory.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import type { Store } from "../mvcc/store.ts";
 
@@ -12,8 +13,6 @@ export type ProcessMemory = {
 };
 
 const MIB = 2 ** 20;
-/** The memory of a busy member without data. */
-const BASE_BYTES = 96 * MIB;
 /**
  * The share of the remaining memory that is the quota. With the reserve for updates it is half, because a member that
  * receives a snapshot has two indexes. At other times the second half is for requests, and for the tombstones that

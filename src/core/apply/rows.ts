@@ -18,12 +18,24 @@ export function rowBytes({ store }: Pick<ApplyContext, "store">, rows: SlotList,
   return bytes;
 }
 
+/** Whether the rows of a write's response must be read later, when there is memory for them. */
+export function mustWait(context: ApplyContext, rows: SlotList, form: KeyValueForm): boolean {
+  const { budget } = context;
+  return !budget.memory.hasRoom && budget.mustWait(rows.length, rowBytes(context, rows, form));
+}
+
 /** Returns no rows when they do not all fit into the reply. Throws a DamagedDataError if a value is unreadable. */
 export function keyValuesOf(context: ApplyContext, rows: SlotList, form: KeyValueForm): KeyValue[] {
   const { budget } = context;
   const bytes = rowBytes(context, rows, form);
   if (!budget.admits(rows.length, bytes)) return [];
-  return readKeyValues(context, rows, form, bytes);
+  try {
+    return readKeyValues(context, rows, form, bytes);
+  } catch (error) {
+    // They are charged again when they are read later.
+    budget.refund(rows.length, bytes);
+    throw error;
+  }
 }
 
 /** `bytes` is the result of `rowBytes`. Throws a DamagedDataError if a value is unreadable. */

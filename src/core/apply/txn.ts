@@ -23,9 +23,9 @@ import type { ApplyContext, Compared } from "./context.ts";
 import { headerOf } from "./header.ts";
 import { checkPut, deleteRange, put, revisionAfter } from "./key-space.ts";
 import { keysScanned, laterRange, mustDefer, type Reads, type WithLater, withLater } from "./later-range.ts";
-import { pickRows } from "./pick-rows.ts";
+import { type Picked, pickRows } from "./pick-rows.ts";
 import { formOf, readRevision } from "./range.ts";
-import { keyValuesOf } from "./rows.ts";
+import { keyValuesOf, mustWait } from "./rows.ts";
 import { isWrite, planTxn, type TxnPlan } from "./txn-tree.ts";
 
 /** The target of a txn's ops: either a write txn, or the store at one revision. */
@@ -229,10 +229,12 @@ function runRange(context: ApplyContext, request: RangeRequest, target: Target):
   const requested = readRevision(store, request.revision, current);
   assert(!isEtcdError(requested), "the revision of a range was checked");
   const { write } = target;
-  if (write === undefined) return readRange(context, request, header, requested);
+  if (write === undefined) return responseOf(context, request, header, pick(context, request, requested));
   if (!mustDefer(target, keysScanned(store, request, requested === current))) {
     try {
-      return readRange(context, request, header, requested === current ? write.readRevision : requested);
+      const picked = pick(context, request, requested === current ? write.readRevision : requested);
+      if (!mustWait(context, context.scratch, formOf(request)))
+        return responseOf(context, request, header, picked);
     } catch (error) {
       rethrowUnlessUnreadable(error);
     }
@@ -245,14 +247,17 @@ function runRange(context: ApplyContext, request: RangeRequest, target: Target):
   return response;
 }
 
-function readRange(
+/** Puts the rows of a range into the context's `scratch`. */
+function pick({ store, reader, scratch }: ApplyContext, request: RangeRequest, at: Revision): Picked {
+  scratch.length = 0;
+  return pickRows({ view: store, reader, at }, request, scratch);
+}
+
+function responseOf(
   context: ApplyContext,
   request: RangeRequest,
   header: RangeResponse["header"],
-  at: Revision,
+  { more, count }: Picked,
 ): RangeResponse {
-  const { store, reader, scratch } = context;
-  scratch.length = 0;
-  const { more, count } = pickRows({ view: store, reader, at }, request, scratch);
-  return { header, kvs: keyValuesOf(context, scratch, formOf(request)), more, count };
+  return { header, kvs: keyValuesOf(context, context.scratch, formOf(request)), more, count };
 }

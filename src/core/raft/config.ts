@@ -48,6 +48,8 @@ export type Config = {
   readonly maxCommittedSizePerReady?: number;
   /** Maximum payload bytes of uncommitted entries. Further proposals are dropped. 0 or absent means no limit. */
   readonly maxUncommittedEntriesSize?: number;
+  /** Maximum payload bytes of stored entries that stay in memory until they are applied. Absent means no limit. */
+  readonly maxRecentBytes?: number;
   /** Maximum number of MsgApp in flight per follower. */
   readonly maxInflightMsgs: number;
   /** Maximum bytes in flight per follower. 0 or absent means no limit. */

@@ -12,7 +12,7 @@ import { NO_TERM, Unstable } from "./unstable.ts";
 export class RaftLog {
   readonly storage: Storage;
   readonly unstable: Unstable;
-  readonly #recent = new RecentEntries();
+  readonly #recent: RecentEntries;
   readonly #logger: RaftLogger;
   /** The highest index known to be stored by a quorum. */
   committed: number;
@@ -37,7 +37,9 @@ export class RaftLog {
     logger: RaftLogger,
     applyingBytesMax: number,
     aheadBytesMax = (): number => 0,
+    recentBytesMax?: number,
   ) {
+    this.#recent = new RecentEntries(recentBytesMax);
     this.#aheadBytesMax = aheadBytesMax;
     this.storage = storage;
     this.#logger = logger;

@@ -105,6 +105,7 @@ export class Raft {
         ? config.maxSizePerMsg
         : config.maxCommittedSizePerReady,
       () => (this.lostLog() === undefined ? (config.aheadBytesMax?.() ?? 0) : 0),
+      config.maxRecentBytes,
     );
     this.tracker = new ProgressTracker(config.maxInflightMsgs, orNoLimit(config.maxInflightBytes));
     this.earlyCommit = new EarlyCommit(this, config.earlyCommit);

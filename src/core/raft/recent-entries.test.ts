@@ -48,3 +48,15 @@ test("the cache grows to 16,384 entries, and then begins again", () => {
   cache.keep(range(16_385, 16_385));
   assert.deepEqual([cached(cache), cache.slice(16_385, 16_386, 0)?.length], [[], 1]);
 });
+
+test("the cache starts again at its limit in bytes, to which applied entries do not count", () => {
+  const cache = new RecentEntries(30);
+  const keep = (index: number): void =>
+    cache.keep([newEntry(1, index, EntryType.Normal, new Uint8Array(10))]);
+  for (const index of [1, 2, 3]) keep(index);
+  cache.dropApplied(1);
+  keep(4);
+  assert.deepEqual(cached(cache), [2, 3, 4]);
+  keep(5);
+  assert.deepEqual(cached(cache), [5]);
+});

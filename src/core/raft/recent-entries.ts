@@ -2,7 +2,7 @@
 // they are stored, so the cache avoids reading them back from disk. Every cached entry is also in Storage, so
 // raft-log.ts can safely clear the cache at any time.
 import { type Entry, NO_ENTRIES } from "./message.ts";
-import { countWithin } from "./sizes.ts";
+import { countWithin, payloadsSize } from "./sizes.ts";
 
 /**
  * Maximum number of cached entries. When a quorum is slow, entries beyond this are read from disk instead.
@@ -13,6 +13,12 @@ export class RecentEntries {
   #entries: readonly Entry[] = NO_ENTRIES;
   /** entries[i] has index offset + i. */
   #offset = 0;
+  #bytes = 0;
+  readonly #bytesMax: number;
+
+  constructor(bytesMax: number = Number.POSITIVE_INFINITY) {
+    this.#bytesMax = bytesMax;
+  }
 
   /**
    * Appends a batch to the cache if it directly follows the cached entries and there is space. Otherwise the batch
@@ -23,10 +29,13 @@ export class RecentEntries {
     if (first === undefined) return;
     const kept = this.#entries;
     const follows = kept.length > 0 && this.#offset + kept.length === first.index;
-    if (follows && kept.length + entries.length <= RECENT_MAX) {
+    const bytes = payloadsSize(entries);
+    if (follows && kept.length + entries.length <= RECENT_MAX && this.#bytes + bytes <= this.#bytesMax) {
+      this.#bytes += bytes;
       this.#entries = kept.concat(entries);
       return;
     }
+    this.#bytes = bytes;
     this.#entries = entries;
     this.#offset = first.index;
   }
@@ -40,6 +49,7 @@ export class RecentEntries {
     if (this.#entries.length === 0 || done <= 0) return;
     if (done >= this.#entries.length) this.drop();
     else {
+      for (let i = 0; i < done; i++) this.#bytes -= this.#entries[i]!.data.length;
       this.#entries = this.#entries.slice(done);
       this.#offset += done;
     }

@@ -6,6 +6,7 @@ import { assert } from "../../base/assert.ts";
 import type { Revision } from "../../base/brand.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import { ColdDataError } from "../../base/cold-data.ts";
+import { type HeldMemory, MEMORY_LIMITS } from "../../base/held-memory.ts";
 import { type Key, keyFromBytes } from "../../base/key.ts";
 import { RoundRobin } from "../../base/round-robin.ts";
 import { addRow } from "../mvcc/cold-rows.ts";
@@ -149,7 +150,10 @@ type Backlog = {
   readonly from: number;
 };
 
+type Limited = Pick<HeldMemory, "limits">;
+
 export class WatchHub {
+  readonly #memory: Limited;
   #view: ReadView;
   #encode: EventEncoder;
   #synced = new WatcherGroups<Watcher>();
@@ -186,7 +190,14 @@ export class WatchHub {
   /** The first revision whose events may be queued; 0 if there is none. */
   #queuedFrom = 0;
 
-  constructor(view: ReadView, encode: EventEncoder, scratch: SlotList) {
+  constructor(
+    view: ReadView,
+    encode: EventEncoder,
+    scratch: SlotList,
+    memory: Limited = { limits: MEMORY_LIMITS },
+  ) {
+    this.#memory = memory;
+    this.#refillBudgets();
     this.#view = view;
     this.#encode = encode;
     this.#rows = scratch;
@@ -346,7 +357,7 @@ export class WatchHub {
   #refillBudgets(): void {
     this.#ofFew.matches = this.#ofMany.matches = MATCHES_PER_TURN;
     this.#ofFew.watchers = this.#ofMany.watchers = WATCHERS_PER_FLUSH;
-    this.#bytesLeft = BYTES_PER_FLUSH;
+    this.#bytesLeft = Math.min(BYTES_PER_FLUSH, this.#memory.limits.revisionBytesMax / 4);
     this.#unsyncsLeft = BACKLOG_WATCHERS_PER_TURN;
     this.#overlapsLeft = OVERLAPS_PER_FLUSH;
   }
@@ -555,7 +566,7 @@ export class WatchHub {
     const withPrevious = chosen.some(({ prevKv }) => prevKv);
     const until = from > this.#view.currentRevision ? from : this.#readRows(from, withPrevious, retry?.until);
     if (from >= until) this.#rows.length = 0;
-    return new Slice(chosen, from, until, this.#isLong());
+    return new Slice(chosen, from, until, this.#isLong(), this.#memory.limits.revisionBytesMax);
   }
 
   /** Whether the rows take more than one turn. */

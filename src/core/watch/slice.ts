@@ -28,9 +28,21 @@ const WHOLE_BYTES_MAX = 4 << 20;
 
 /**
  * Watchers that need different events each get their own copy of those events. When the copies exceed this total size,
- * the last watchers are postponed to a later slice.
+ * the last watchers are postponed to a later slice. A small member does that at a quarter of its limit for one revision.
  */
 const COLLECTED_BYTES_MAX = 32 << 20;
+
+/** A watcher's events of one revision do not fit into the member's memory. */
+export class RevisionTooLargeError extends Error {
+  override readonly name = "RevisionTooLargeError";
+  /** The first revision whose events the watcher could get. */
+  readonly nextRevision: number;
+
+  constructor(nextRevision: number) {
+    super("the events of a revision do not fit into the memory");
+    this.nextRevision = nextRevision;
+  }
+}
 
 type Collected = {
   bytes: number;
@@ -59,9 +71,17 @@ export class Slice<W extends Watching> {
   readonly #twins = new Map<W, W>();
   readonly #collected = new Map<W, Collected | Error>();
   readonly #postponed = new Set<W>();
+  readonly #revisionBytesMax: number;
   #bytes = 0;
 
-  constructor(chosen: readonly W[], from: number, until: number, isLong: boolean) {
+  constructor(
+    chosen: readonly W[],
+    from: number,
+    until: number,
+    isLong: boolean,
+    revisionBytesMax: number = Number.POSITIVE_INFINITY,
+  ) {
+    this.#revisionBytesMax = revisionBytesMax;
     this.isLong = isLong;
     this.chosen = chosen;
     this.from = from;
@@ -86,16 +106,20 @@ export class Slice<W extends Watching> {
       collected.bytes += part.length;
       // Count the first event only once a second one arrives, because a single event is shared instead of copied.
       this.#bytes += collected.events === 2 ? collected.bytes : part.length;
+      if (collected.bytes <= this.#revisionBytesMax) return;
+      this.#bytes -= collected.bytes;
+      this.#collected.set(watcher, new RevisionTooLargeError(this.until));
     }
   }
 
   /** Postpones watchers until the collected events are within the size limit. Call it between rows. */
   limitSize(): void {
-    if (this.#bytes <= COLLECTED_BYTES_MAX || this.#collected.size <= 1) return;
+    const bytesMax = Math.min(COLLECTED_BYTES_MAX, this.#revisionBytesMax / 4);
+    if (this.#bytes <= bytesMax || this.#collected.size <= 1) return;
     const collecting = this.chosen.filter((watcher) => this.#collected.has(watcher));
     // The first watcher is never postponed, so that every slice makes progress.
     for (const watcher of collecting.slice(1).reverse()) {
-      if (this.#bytes <= COLLECTED_BYTES_MAX / 2) return;
+      if (this.#bytes <= bytesMax / 2) return;
       const collected = this.#collected.get(watcher)!;
       if (collected instanceof Error) continue;
       if (collected.events > 1) this.#bytes -= collected.bytes;

@@ -27,7 +27,10 @@ import type { Compaction } from "../upkeep/compaction.ts";
 import type { LeaseKeeper } from "../upkeep/lease-keeper.ts";
 import { mayBeSkipped, type SkippedEntry } from "./skipped-entries.ts";
 
-/** When the pending replies reach this size, they are sent before the rest of the batch is applied. */
+/**
+ * When the pending replies reach this size, they are sent before the rest of the batch is applied. Only then do they count
+ * as unread responses, so a small member sends them sooner.
+ */
 const REPLY_BYTES_MAX = 16 << 20;
 
 /** The member's components that react to applied entries. */
@@ -71,6 +74,7 @@ export class ApplyLoop {
     const { clock, timings, appliedWaits } = this.#replica;
     const now = clock.now();
     this.#timer.begin(now);
+    const replyBytesMax = Math.min(REPLY_BYTES_MAX, this.#replica.memory.limits.replyBytesMax / 4);
     let count = 0;
     while (count < entries.length && (count === 0 || this.#timer.lastReading <= until)) {
       const entry = entries[count++]!;
@@ -82,7 +86,7 @@ export class ApplyLoop {
         break;
       }
       const isAwaited = !this.#halted && appliedWaits.reached(entry.index);
-      if (isAwaited || this.#replyBytes > REPLY_BYTES_MAX) {
+      if (isAwaited || this.#replyBytes > replyBytesMax) {
         this.#flushEvents(clock.now());
         this.#sendReplies(clock.now());
       }

@@ -11,7 +11,7 @@ import type { HistoryGuard } from "./history-guard.ts";
 import { Inbox } from "./inbox.ts";
 import { ampleMemory, entry, message } from "./testing/fixtures.ts";
 
-function fixture({ isOwnHistory = true, isTimely = true } = {}) {
+function fixture({ isOwnHistory = true, isTimely = true, entryBytesMax = 512 << 20 } = {}) {
   const calls: string[] = [];
   const record =
     (name: string) =>
@@ -31,6 +31,7 @@ function fixture({ isOwnHistory = true, isTimely = true } = {}) {
     history: history as HistoryGuard,
     electionTimer: timer as ElectionTimer,
     memory,
+    entryBytesMax: () => entryBytesMax,
     onLimit: record("limit"),
     step: ({ type }) => calls.push(describeMessageType(type)),
     wake: record("wake"),
@@ -105,4 +106,10 @@ test("nothing reaches raft after the inbox is closed", () => {
   inbox.close();
   inbox.reportSnapshot(id(2), true);
   assert.deepEqual(receive(T.MsgApp), []);
+});
+
+test("a member with little memory takes fewer entries between two fsyncs", () => {
+  const { receive } = fixture({ entryBytesMax: 16 << 20 });
+  assert.deepEqual(receive(T.MsgApp, mebibytes(16)), ["MsgApp", "wake"]);
+  assert.deepEqual(receive(T.MsgApp, ONE_BYTE), ["limit peer-entries", "wake"]);
 });

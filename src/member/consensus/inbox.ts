@@ -20,6 +20,8 @@ type Parts = {
   readonly history: HistoryGuard;
   readonly electionTimer: ElectionTimer;
   readonly memory: MemoryPressure;
+  /** See MemoryLimits. It lowers RECEIVED_BYTES_MAX. */
+  readonly entryBytesMax: () => number;
   readonly onLimit: OnLimit;
   readonly step: (message: Message) => void;
   /** Called when raft may have new work. */
@@ -64,7 +66,8 @@ export class Inbox {
   #fits({ type, entries }: Message): boolean {
     if (entries.length === 0 || type === MessageType.MsgReadIndexResp) return true;
     const total = this.#receivedBytes + payloadsSize(entries);
-    const fits = this.#receivedBytes === 0 || total <= RECEIVED_BYTES_MAX;
+    const fits =
+      this.#receivedBytes === 0 || total <= Math.min(RECEIVED_BYTES_MAX, this.#parts.entryBytesMax());
     if (fits) this.#receivedBytes = total;
     else this.#parts.onLimit("peer-entries");
     return fits;

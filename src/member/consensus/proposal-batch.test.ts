@@ -211,3 +211,18 @@ test("a backlog that raft refuses asks for no further turn, and keeps its order"
   while (raft.batch.flush(true, 1));
   assert.deepEqual(raft.proposed.flat(), texts);
 });
+
+test("a member with little memory holds fewer forwarded proposals", () => {
+  const limits: string[] = [];
+  const batch = new ProposalBatch(
+    new ManualClock(),
+    () => false,
+    TIMEOUT,
+    (limit) => limits.push(limit),
+    () => 5,
+  );
+  batch.holdForwarded([normal("12345")], 0);
+  assert.equal(limits.length, 0);
+  batch.holdForwarded([normal("6")], 0);
+  assert.deepEqual(limits, ["peer-entries"]);
+});

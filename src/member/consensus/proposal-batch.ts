@@ -24,6 +24,8 @@ export class ProposalBatch {
   readonly #propose: (entries: readonly Entry[]) => boolean;
   readonly #timeoutMillis: number;
   readonly #onLimit: OnLimit | undefined;
+  /** See MemoryLimits. It lowers HELD_FORWARDED_BYTES_MAX. */
+  readonly #entryBytesMax: () => number;
   readonly #withdrawals = new WeakMap<Entry, Withdrawal>();
   #batch: Entry[] = [];
   readonly #held: WaitQueue<Held>;
@@ -34,7 +36,9 @@ export class ProposalBatch {
     propose: (entries: readonly Entry[]) => boolean,
     timeoutMillis: number,
     onLimit?: OnLimit,
+    entryBytesMax = (): number => HELD_FORWARDED_BYTES_MAX,
   ) {
+    this.#entryBytesMax = entryBytesMax;
     this.#onLimit = onLimit;
     this.#propose = propose;
     this.#timeoutMillis = timeoutMillis;
@@ -54,7 +58,7 @@ export class ProposalBatch {
   holdForwarded(entries: readonly Entry[], now: number): void {
     if (
       this.#held.size + entries.length > HELD_FORWARDED_MAX ||
-      this.#held.bytes + bytesOf(entries) > HELD_FORWARDED_BYTES_MAX
+      this.#held.bytes + bytesOf(entries) > Math.min(HELD_FORWARDED_BYTES_MAX, this.#entryBytesMax())
     ) {
       this.#onLimit?.("peer-entries");
       return;

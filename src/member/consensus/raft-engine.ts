@@ -68,8 +68,8 @@ const APPLY_BYTES_MAX = 64 << 10;
 const INFLIGHT_MESSAGES_MAX = 512;
 /** Half of a stream's queue, whose overflow would make raft send everything in flight again. */
 const INFLIGHT_BYTES_MAX = 32 << 20;
-/** The maximum size of appended but uncommitted entries on a leader. Further proposals are dropped. */
-const UNCOMMITTED_BYTES_MAX = 512 << 20;
+/** The messages in flight to each follower are copies, so a small leader gives each only this share of its limit. */
+const INFLIGHT_SHARE = 1 / 4;
 
 export type RaftEngineOptions = ElectionTiming & {
   readonly id: MemberId;
@@ -88,6 +88,8 @@ export type RaftEngineOptions = ElectionTiming & {
   readonly counters: Counters;
   /** The best target of a leadership transfer; undefined if no voter is connected. */
   readonly successor: () => MemberId | undefined;
+  /** See MemoryLimits. Raft keeps the value that it has at the start. */
+  readonly entryBytesMax: () => number;
   /** See raft's Config. */
   readonly aheadBytesMax: () => number;
   /** Set during a rebuild: raft's Config.lostLog, and the voters at the time of the loss. */
@@ -223,7 +225,13 @@ export class RaftEngine implements Engine, RaftState {
         entries.length === 0 || (this.#mayPropose(entries) && this.#node.proposeAll(entries) === undefined)
       );
     };
-    this.#proposals = new ProposalBatch(clock, take, options.requestTimeoutMillis, onLimit);
+    this.#proposals = new ProposalBatch(
+      clock,
+      take,
+      options.requestTimeoutMillis,
+      onLimit,
+      options.entryBytesMax,
+    );
     this.#node = new RawNode({
       id: options.id,
       ...elections(options.electionTicks, options.preVote),
@@ -255,9 +263,10 @@ export class RaftEngine implements Engine, RaftState {
       },
       maxSizePerMsg: BATCH_BYTES_MAX,
       maxCommittedSizePerReady: APPLY_BYTES_MAX,
-      maxUncommittedEntriesSize: UNCOMMITTED_BYTES_MAX,
+      maxUncommittedEntriesSize: options.entryBytesMax(),
+      maxRecentBytes: options.entryBytesMax() / 2,
       maxInflightMsgs: INFLIGHT_MESSAGES_MAX,
-      maxInflightBytes: INFLIGHT_BYTES_MAX,
+      maxInflightBytes: Math.min(INFLIGHT_BYTES_MAX, INFLIGHT_SHARE * options.entryBytesMax()),
       ...replaced?.raftConfig,
     });
     this.#electionTimer =
@@ -270,6 +279,7 @@ export class RaftEngine implements Engine, RaftState {
       history: this.#history,
       electionTimer: this.#electionTimer,
       memory: options.memory,
+      entryBytesMax: options.entryBytesMax,
       onLimit,
       step: (message) => this.#step(message),
       wake: () => this.#wake(),

@@ -123,21 +123,22 @@ type GivenParts = Pick<
 
 export function newMember(state: RecoveredState, world: World, given: GivenParts): Member {
   const { clock, digest, logger, passwords, signedTokens } = world;
+  const clientMemory = world.clientMemory ?? new HeldMemory();
   return new Member({
     ...given,
-    ...partsOf(state, given.options, given.log),
+    ...partsOf(state, given.options, given.log, clientMemory),
     clock,
     metronome: world.metronome ?? new Metronome(clock),
     digest,
     logger,
     passwords,
     signedTokens,
-    clientMemory: world.clientMemory ?? new HeldMemory(),
+    clientMemory,
     auditExpiries: world.auditExpiries,
     leaseTime: world.replaced?.newLeaseTime(clock),
     cpu: world.cpu,
     hasJournal: world.journal !== undefined,
-    hub: new WatchHub(state.store, eventEncoder(state.store, given.log.values), newSlotList()),
+    hub: new WatchHub(state.store, eventEncoder(state.store, given.log.values), newSlotList(), clientMemory),
     random: (bound) => world.random.below(bound),
     metrics: world.metrics ?? silentMetrics,
   });
@@ -206,6 +207,7 @@ function partsOf(
   state: RecoveredState,
   options: MemberOptions,
   log: Log,
+  memory: HeldMemory,
 ): Pick<MemberParts, "store" | "lessor" | "membership" | "applyContext"> {
   const { store, lessor, membership, alarms, access } = state;
   const applyContext: ApplyContext = {
@@ -218,7 +220,7 @@ function partsOf(
     quotaBytes: options.quotaBytes,
     changed: newSlotList(),
     counts: new OpCounts(),
-    budget: new ResponseBudget(),
+    budget: new ResponseBudget(memory),
     scratch: newSlotList(),
     entry: noEntry(0),
   };

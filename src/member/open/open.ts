@@ -332,6 +332,7 @@ function newEngine(
       conditions: replica.conditions,
       counters,
       successor: () => member.health.succession.best(),
+      entryBytesMax: () => replica.memory.limits.entryBytesMax,
       aheadBytesMax: () =>
         Math.min(
           (world.logLimits ?? LOG_LIMITS).aheadBytesMax,

@@ -3,6 +3,7 @@
 // however slow it is.
 import type { Revision } from "../../base/brand.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
+import { type HeldMemory, PROMPT_RESPONSE_BYTES_MAX } from "../../base/held-memory.ts";
 import type { ApplyContext } from "../../core/apply/context.ts";
 import { memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
@@ -15,6 +16,7 @@ import type { Clock } from "../../ports/clock.ts";
 import { WaitQueue } from "../../ports/wait-queue.ts";
 import type { Counters } from "../observe/counters.ts";
 import type { MemberOptions } from "../options.ts";
+import type { ResponseRoom } from "./response-room.ts";
 
 export const READ_ABORTED: EtcdError = etcdError(
   Code.Aborted,
@@ -34,6 +36,8 @@ const HELD_MILLIS_MAX = 600_000;
 const PINNED_SHARE_MIN = 0.01;
 /** The rows that one check examines to find out what a blocked compaction would free. */
 const SCAN_ROWS = 16_384;
+/** The estimate of a response's first part, which is at least one row. Later estimates follow the parts. */
+const PART_BYTES = 1 << 20;
 
 export type LongRead = {
   readonly store: Store;
@@ -67,6 +71,8 @@ type Blocked = {
 type ReplicaState = Pick<ApplyContext, "store" | "lessor"> & {
   readonly applyContext: Pick<ApplyContext, "alarms">;
   readonly clock: Clock;
+  readonly memory: HeldMemory;
+  readonly responseRoom: ResponseRoom;
   readonly counters: Counters;
   readonly options: MemberOptions;
   readonly conditions: { has(name: "diskFull"): boolean };
@@ -94,11 +100,17 @@ export class LongReads {
     return () => this.#reads.delete(read);
   }
 
-  /** Sends a response whose source pins revision `pinned` of `store`. If it is aborted, the stream is reset. */
+  /**
+   * Sends a response whose source pins revision `pinned` of `store`. Its parts are encoded only while there is memory for
+   * them. If it is aborted, the stream is reset.
+   */
   send(call: ServerCall, source: MessageSource, store: Store, pinned: number): void {
+    const { memory, responseRoom } = this.#replica;
     let parts = 0;
     let isAborted = false;
     let isWaiting = false;
+    let hasTurn = false;
+    let partBytes = Math.min(source.totalBytes, PART_BYTES);
     const remove = this.add({
       store,
       pinned,
@@ -116,11 +128,19 @@ export class LongReads {
         if (isAborted) return store.retired ? errors.compacted : READ_ABORTED;
         // A connection asks whenever it has room, and each question would read the same cold values again.
         if (isWaiting) return undefined;
-        const part = source.next(bytesMax, () => {
+        const resume = (): void => {
           isWaiting = false;
           wake();
-        });
+        };
+        isWaiting = !hasTurn && !memory.hasRoom && source.totalBytes > PROMPT_RESPONSE_BYTES_MAX;
+        hasTurn = isWaiting;
+        if (isWaiting) {
+          responseRoom.wait({ bytes: partBytes, call, wake: resume });
+          return undefined;
+        }
+        const part = source.next(bytesMax, resume);
         isWaiting = part === undefined;
+        if (part instanceof Uint8Array) partBytes = Math.max(partBytes / 2, part.length);
         return part;
       },
       release: () => {

@@ -54,6 +54,7 @@ type Job = Work & {
   readonly cancellation: Cancellation | undefined;
   node: QueueNode<Job> | undefined;
   cold: Pace["cold"];
+  wait: Pace["wait"];
   slices: number;
   busyMillis: number;
 };
@@ -70,6 +71,7 @@ export class PacedWork {
   /** The calculations that wait in a lane. Each holds its request and pins a revision, which must not outlast its call. */
   readonly #waiting: WaitQueue<Job>;
   #scheduled = false;
+  #isStopped = false;
 
   constructor(clock: QueueClock, timeBudget: TimeBudget, ownDamage: Pick<OwnDamage, "retryLater">) {
     this.#clock = clock;
@@ -101,6 +103,7 @@ export class PacedWork {
       cancellation,
       node: undefined,
       cold: undefined,
+      wait: undefined,
       slices: 0,
       busyMillis: 0,
     };
@@ -112,20 +115,23 @@ export class PacedWork {
       job.steps.return(undefined);
       job.steps = start();
       job.cold = undefined;
+      job.wait = undefined;
       job.node = this.#waiting.add(job, undefined, cancellation);
     }
     this.#schedule();
   }
 
-  /** A calculation that waits for cold values keeps its place in its lane. */
+  /** A calculation that waits for cold values or for memory keeps its place in its lane. */
   #enqueue(job: Job): void {
-    const { cold } = job;
+    const { cold, wait } = job;
     job.cold = undefined;
+    job.wait = undefined;
     const resume = (): void => {
       this.#enqueue(job);
       this.#schedule();
     };
-    if (cold === undefined) (job.slices++ < YOUNG_SLICES ? this.#young : this.#old).add(job);
+    if (wait !== undefined) wait(() => (this.#isStopped ? fail(job, errors.stopped) : resume()));
+    else if (cold === undefined) (job.slices++ < YOUNG_SLICES ? this.#young : this.#old).add(job);
     else if (!cold.whenRead(resume, job.options.call)) fail(job, errors.stopped);
   }
 
@@ -136,6 +142,7 @@ export class PacedWork {
 
   /** Fails all calculations, because the files that they read are about to be closed. */
   stop(): void {
+    this.#isStopped = true;
     this.#waiting.stop();
     for (const queue of [this.#young, this.#old]) while (!queue.isEmpty) fail(queue.shift()!, errors.stopped);
   }
@@ -187,6 +194,8 @@ export class PacedWork {
     }
     job.cold = this.pace.cold;
     this.pace.cold = undefined;
+    job.wait = this.pace.wait;
+    this.pace.wait = undefined;
     job.busyMillis += this.#clock.now() - started;
     if (result.done === true) waiter.done(result.value, job.busyMillis);
     return result.done === true;

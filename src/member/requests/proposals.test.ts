@@ -128,3 +128,14 @@ test("the backlog is slow beyond what was applied recently, and large proposals 
   for (let left = 50; left > 0; left--) proposals.add(pending(++id, 100));
   assert.deepEqual([proposals.fill("log"), proposals.fill("thread")], [0.05, 1]);
 });
+
+test("proposals that went to a lost leader count against a small member's limit, but are no backlog", () => {
+  const proposals = new Proposals();
+  proposals.add(pending(1, 600));
+  proposals.leaderLost();
+  proposals.add(pending(2, 300));
+  assert.deepEqual([proposals.admits(100, 1000), proposals.admits(101, 1000)], [true, false]);
+  assert.equal(proposals.backlogBytes, 300);
+  proposals.take(1n);
+  assert.equal(proposals.backlogBytes, 300);
+});

@@ -60,6 +60,7 @@ export class Proposals {
   /** The proposals up to this id went to a leader that is gone, and `#stranded` of them are still pending. */
   #strandedId = 0n;
   #stranded = 0;
+  #strandedBytes = 0;
   #lockBacklog = 0;
   /** The work of the rest of the backlog. */
   #work = 0;
@@ -79,6 +80,10 @@ export class Proposals {
     return this.#pending.size - this.#stranded;
   }
 
+  get backlogBytes(): number {
+    return this.#bytes - this.#strandedBytes;
+  }
+
   /** The part of the backlog that locks and elections have proposed. */
   get lockBacklog(): number {
     return this.#lockBacklog;
@@ -96,14 +101,15 @@ export class Proposals {
   leaderLost(): void {
     this.#strandedId = this.#newestId;
     this.#stranded = this.#pending.size;
+    this.#strandedBytes = this.#bytes;
     this.#lockBacklog = 0;
     this.#work = 0;
     this.wereStranded.emit();
   }
 
-  /** Whether another proposal of this size may be pending. */
-  admits(bytes: number): boolean {
-    return this.#pending.size < PENDING_MAX && this.#bytes + bytes <= PENDING_BYTES_MAX;
+  /** Whether another proposal of this size may be pending. `bytesMax` is the limit of a member with little memory. */
+  admits(bytes: number, bytesMax: number = PENDING_BYTES_MAX): boolean {
+    return this.#pending.size < PENDING_MAX && this.#bytes + bytes <= Math.min(PENDING_BYTES_MAX, bytesMax);
   }
 
   /** The ids must ascend. */
@@ -131,8 +137,10 @@ export class Proposals {
     if (pending === undefined || pending.id !== id) return undefined;
     this.#pending.delete(key);
     this.#bytes -= pending.bytes;
-    if (this.#stranded > 0 && id <= this.#strandedId) this.#stranded--;
-    else if (pending.isForLock) this.#lockBacklog--;
+    if (this.#stranded > 0 && id <= this.#strandedId) {
+      this.#stranded--;
+      this.#strandedBytes -= pending.bytes;
+    } else if (pending.isForLock) this.#lockBacklog--;
     else this.#work -= workOf(pending);
     this.#recentWork += workOf(pending);
     return pending;

@@ -1,10 +1,13 @@
-// Delivers past events to watchers that are behind, a bounded amount in each turn of the event loop, and
-// spreads progress notifications over time.
+// Delivers past events to watchers that are behind, a bounded amount in each turn of the event loop and only
+// while there is memory for them. It also spreads progress notifications over time.
 
 import type { ColdDataError } from "../../base/cold-data.ts";
 import type { Replica } from "../replica.ts";
 
-type Host = Pick<Replica, "hub" | "clock" | "options" | "timeBudget" | "timings">;
+type Host = Pick<Replica, "hub" | "clock" | "options" | "timeBudget" | "timings" | "memory" | "responseRoom">;
+
+/** About what one slice encodes: a megabyte of values, and as much of previous values. */
+const SLICE_BYTES = 2 << 20;
 
 export class WatchPacer {
   readonly #replica: Host;
@@ -22,15 +25,21 @@ export class WatchPacer {
     if (this.#scheduled || this.#stopped) return;
     this.#scheduled = true;
     this.#replica.timeBudget.schedule("pastEvents", () => {
-      this.#scheduled = false;
-      const next = !this.#stopped && this.#catchUp();
-      if (next === true) this.wake();
-      else if (next !== false)
-        this.#scheduled = next.whenRead(() => {
-          this.#scheduled = false;
-          this.wake();
-        });
+      const { memory, responseRoom, hub } = this.#replica;
+      if (memory.hasRoom || this.#stopped || !hub.hasWork) this.#serve();
+      else responseRoom.wait({ bytes: SLICE_BYTES, wake: () => this.#serve() });
     });
+  }
+
+  #serve(): void {
+    this.#scheduled = false;
+    const next = !this.#stopped && this.#catchUp();
+    if (next === true) this.wake();
+    else if (next !== false)
+      this.#scheduled = next.whenRead(() => {
+        this.#scheduled = false;
+        this.wake();
+      });
   }
 
   /** Returns false if there was nothing to do. */

@@ -33,5 +33,6 @@ export function followMemoryLimit(
     logger.info("the memory limit has changed", { from: humanBytes(last), to: humanBytes(limitBytes) });
     last = limitBytes;
     clients.limits = clientLimits(Math.min(limitBytes, clientBytesMax), options);
+    clients.wakeIfRoom();
   });
 }

@@ -408,6 +408,48 @@ test("with too many unread responses, the slowest reader is disconnected, and a 
   );
 });
 
+test("a response counts in full until its last byte is sent, and those that wait learn when it is gone", () => {
+  const memory = new HeldMemory({ responseBytesMax: 1 << 20 });
+  let rooms = 0;
+  memory.onRoom = () => rooms++;
+  withLimits(
+    {},
+    (session) => {
+      session.send(open(1, "/t.T/Hold"), frame(FrameType.Data, Flag.EndStream, 1, message(Buffer.of(1))));
+      session.calls[0]!.send(new Uint8Array((1 << 20) + 1));
+      memory.waitingResponses = 1;
+      assert.ok(session.exchange().some(({ type }) => type === FrameType.Data));
+      assert.deepEqual([memory.responses, rooms], [(1 << 20) + 1, 0]);
+      session.send(frame(FrameType.RstStream, 0, 1, u32(ErrorCode.Cancel)));
+      assert.deepEqual([memory.responses, rooms > 0], [0, true]);
+    },
+    { memory },
+  );
+});
+
+test("a connection that keeps others waiting for memory is closed, even if it reads its other streams", () => {
+  const memory = new HeldMemory({ responseBytesMax: 1 << 20 });
+  const credit = (id: number, bytes: number): Buffer => frame(FrameType.WindowUpdate, 0, id, u32(bytes));
+  withLimits(
+    {},
+    (session) => {
+      for (const id of [1, 3])
+        session.send(open(id, "/t.T/Hold"), frame(FrameType.Data, Flag.EndStream, id, message(Buffer.of(1))));
+      session.send(credit(0, 1 << 30), credit(3, 1 << 30));
+      session.calls[0]!.send(new Uint8Array(2 << 20));
+      memory.waitingResponses = 1;
+      let sweeps = 0;
+      for (; sweeps < 10 && !session.socket.destroyed; sweeps++) {
+        session.calls[1]!.send(new Uint8Array(3 << 20));
+        while (session.calls[1]!.bufferedBytes > 0) session.exchange();
+        session.clock.advance(SWEEP_MS);
+      }
+      assert.deepEqual([sweeps, memory.responses], [5, 0]);
+    },
+    { memory },
+  );
+});
+
 test("bodies of plain requests count against the request limit", () => {
   withLimits(
     { connectionRequestBytesMax: 100_000 },

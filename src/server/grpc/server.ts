@@ -63,6 +63,9 @@ export type GrpcServerOptions = {
   readonly onHandled?: CallHost["onHandled"];
 };
 
+/** Responses that have had no room for this many sweeps are starving. */
+const STARVING_SWEEPS = 5;
+
 export class GrpcServer implements ConnectionHost<Connection>, CallHost {
   readonly stats = new TransportStats();
   readonly slabs = new SlabPool();
@@ -291,18 +294,24 @@ export class GrpcServer implements ConnectionHost<Connection>, CallHost {
 
   /**
    * If too many response bytes are queued, closes the connections with the most bytes left unread since the last sweep.
+   * A connection that reads some streams can hide others that it does not read, so after a long wait all its bytes count.
    */
   #closeSlowReaders(): void {
     const { memory } = this;
+    memory.wakeIfRoom();
+    const isStarving = memory.waitingResponses > 0 && ++memory.sweepsWithoutRoom >= STARVING_SWEEPS;
     const slow: { readonly connection: Connection; readonly stale: number }[] = [];
     for (const connection of this.#connections) {
-      const stale = connection.sender.staleBytes();
+      const { sender } = connection;
+      const stale = Math.max(sender.staleBytes(), isStarving ? sender.queuedBytes : 0);
       if (stale > 0) slow.push({ connection, stale });
     }
-    if (memory.responses <= memory.limits.responseBytesMax) return;
+    if (memory.hasRoom) return;
+    // Otherwise the next slow reader would fill the room at once, and the responses that wait would get nothing.
+    const bytesMax = memory.limits.responseBytesMax / (memory.waitingResponses > 0 ? 2 : 1);
     slow.sort((a, b) => b.stale - a.stale);
     for (const { connection } of slow) {
-      if (memory.responses <= memory.limits.responseBytesMax) return;
+      if (memory.responses <= bytesMax) return;
       connection.report("unread-answers");
       connection.fail(ErrorCode.EnhanceYourCalm, "too much unread data");
       connection.destroy();

@@ -276,7 +276,10 @@ export class Sender {
     const before = stream.queuedBytes;
     stream.queuedBytes -= size;
     this.#count(-size);
+    const offset = stream.itemOffset;
     this.#take(stream, size);
+    // A buffer stays in memory until its last byte is sent.
+    this.#memory.responses += stream.itemOffset - offset;
     if (before >= DRAIN_BYTES && stream.queuedBytes < DRAIN_BYTES) this.#drained.push(stream);
     return true;
   }
@@ -372,9 +375,11 @@ export class Sender {
         this.#count(offset - item.length);
       }
     }
+    this.#memory.responses -= stream.itemOffset;
     stream.itemAt = 0;
     stream.itemOffset = 0;
     stream.queuedBytes = 0;
+    this.#memory.wakeIfRoom();
   }
 
   // ── windows ──
@@ -439,6 +444,7 @@ export class Sender {
   #setInSocket(bytes: number): void {
     this.#memory.responses += bytes - this.#inSocket;
     this.#inSocket = bytes;
+    this.#memory.wakeIfRoom();
   }
 
   #onWritten(): void {

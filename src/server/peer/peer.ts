@@ -6,6 +6,7 @@ import type { MemberId } from "../../base/brand.ts";
 import { ALL_KEYS } from "../../base/key-range.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
+import { payloadsSize } from "../../core/raft/sizes.ts";
 import type { SnapshotBody, TransportReceiver } from "../../member/network/transport.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
@@ -43,6 +44,8 @@ export type PeerContext = {
 
 /** Under load, proposals are acknowledged between link heartbeats too, so that their sender frees them early. */
 const PROPOSALS_PER_ACKNOWLEDGEMENT = 8;
+/** A larger proposal is acknowledged at once, because no limit of its sender counts it once it is applied. */
+const UNACKNOWLEDGED_BYTES_MAX = 64 << 10;
 
 export class Peer {
   readonly id: MemberId;
@@ -235,7 +238,12 @@ export class Peer {
       return;
     }
     const { count } = this.#received;
-    if (message.type === MessageType.MsgProp && count > 0 && count % PROPOSALS_PER_ACKNOWLEDGEMENT === 0)
+    if (
+      message.type === MessageType.MsgProp &&
+      count > 0 &&
+      (count % PROPOSALS_PER_ACKNOWLEDGEMENT === 0 ||
+        payloadsSize(message.entries) > UNACKNOWLEDGED_BYTES_MAX)
+    )
       this.#messageWriter.enqueue(this.#linkHeartbeat());
     const { receiver, introduction, logger } = this.#context;
     const refused = receiveChecked(receiver, introduction, logger, message);

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { memberId } from "../../base/brand.ts";
 import { PEER_HEADERS } from "../../base/peer-headers.ts";
-import { type Message, MessageType, newEntry, newMessage } from "../../core/raft/message.ts";
+import { EntryType, type Message, MessageType, newEntry, newMessage } from "../../core/raft/message.ts";
 import type { SeededRandom } from "../../sim/random.ts";
 import { forEachSeed } from "../../sim/testing/seeds.ts";
 import {
@@ -240,14 +240,17 @@ test("a proposal that a full queue has dropped is not counted", async (t) => {
   assert.deepEqual(proposalsOf(leader), [2]);
 });
 
-test("acknowledged proposals are freed: after eight of them, and with the next link heartbeat", async (t) => {
+test("acknowledged proposals are freed: after eight of them, at once if large, and with the next link heartbeat", async (t) => {
   const network = new MemoryNetwork(t);
-  for (const [count, millis, freed] of [
-    [10, 0, 8],
-    [3, 600, 3],
+  for (const [count, millis, freed, bytes] of [
+    [10, 0, 8, 0],
+    [3, 600, 3, 0],
+    [3, 0, 3, 100_000],
   ] as const) {
     const [leader, follower] = await network.pair();
-    forward(follower, ...Array(count).keys());
+    const ballast = newEntry(0, 0, EntryType.Normal, new Uint8Array(bytes));
+    for (const sent of [...Array(count).keys()].map(proposal))
+      follower.network.transport.send([{ ...sent, entries: [...sent.entries, ballast] }]);
     await network.advance();
     leader.network.transport.send([message(MessageType.MsgHeartbeat, leader, follower)]);
     await network.advance(millis);

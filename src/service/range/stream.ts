@@ -7,6 +7,7 @@ import type { Revision } from "../../base/brand.ts";
 import { allocate, concatBytes } from "../../base/bytes.ts";
 import { asCold } from "../../base/cold-data.ts";
 import { errors, isEtcdError } from "../../base/errors.ts";
+import { PROMPT_RESPONSE_BYTES_MAX } from "../../base/held-memory.ts";
 import { awaitCold, type Pace, type Steps } from "../../base/pace.ts";
 import { countRows, pickUncounted } from "../../core/apply/pick-rows.ts";
 import { formOf, readRevision } from "../../core/apply/range.ts";
@@ -20,6 +21,7 @@ import { Holes } from "../../storage/log/read/holes.ts";
 import type { RangeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { sizeDelimited, writeVarint32 } from "../../wire/writer.ts";
 import type { Headers } from "../headers.ts";
+import { OrderedSource } from "./ordered-reply.ts";
 import { addFollowing, type Ranges, rangeTailSize, writeRangeTail } from "./parts.ts";
 
 /** Keys in the first chunk (etcd's initialStreamChunkLimit). */
@@ -30,6 +32,9 @@ const BUFFERED_BYTES_MAX = 1 << 20;
 /** A chunk is charged ROW_COST pace steps per row, plus one step per BYTES_PER_COST bytes. */
 const ROW_COST = 4;
 const BYTES_PER_COST = 32;
+
+/** A longer chunk is encoded while the client reads it. So is one above an eighth of the limit on unread responses. */
+const WHOLE_BYTES_MAX = 4 << 20;
 
 const ZERO = Uint8Array.of(0);
 const scratch: SlotList = newSlotList(1024);
@@ -51,7 +56,7 @@ export function serveRangeStream(parts: StreamParts, call: ServerCall, request: 
     count(replica, call, request, at, (total) => {
       countRange(replica, began, true);
       scratch.length = 0;
-      call.send(encodeChunk(replica, headers, request, { revision, more: false, count: total }).bytes);
+      call.send(encodeChunk(replica, headers, request, 0, { revision, more: false, count: total }));
       call.end();
     });
     return;
@@ -110,8 +115,8 @@ class ChunkStream {
   #delivered = 0;
   #ended = false;
   readonly #holes: Holes;
-  /** The chunk that is encoded, and waits for its values. */
-  #unsent: Uint8Array | undefined;
+  /** The chunk that is encoded, and waits for its values. A function sends a chunk that is encoded later. */
+  #unsent: Uint8Array | (() => void) | undefined;
 
   constructor(
     { replica, callers, headers }: StreamParts,
@@ -180,7 +185,8 @@ class ChunkStream {
         yield* awaitCold(cold, pace);
         continue;
       }
-      this.#call.send(this.#unsent);
+      if (this.#unsent instanceof Uint8Array) this.#call.send(this.#unsent);
+      else this.#unsent();
       this.#unsent = undefined;
       if (this.#ended) this.#call.end();
     }
@@ -230,13 +236,11 @@ class ChunkStream {
     const ending = { revision: this.#revision, more, count: this.#delivered + rows + (this.#beyond ?? 0) };
     // Nothing has changed up to here, so a chunk that meets damaged data can be repeated.
     this.#holes.discard();
-    const { bytes, size } = encodeChunk(
-      { store, reader: this.#holes },
-      this.#headers,
-      request,
-      isLast ? ending : undefined,
-    );
-    this.#unsent = bytes;
+    const size = rowsSize(store, request);
+    const end = isLast ? ending : undefined;
+    this.#unsent = this.#mayBeWhole(size)
+      ? encodeChunk({ store, reader: this.#holes }, this.#headers, request, size, end)
+      : this.#lazyChunk(size, end);
     countRange(this.#replica, began, true);
     // etcd runs a further range for the rows beyond the limit.
     if (isLast && nextKey !== undefined) countRange(this.#replica, began, true);
@@ -251,6 +255,37 @@ class ChunkStream {
       this.#left,
     );
   }
+
+  #mayBeWhole(bytes: number): boolean {
+    const { hasRoom, limits } = this.#replica.memory;
+    return (
+      bytes <= (hasRoom ? Math.min(WHOLE_BYTES_MAX, limits.responseBytesMax / 8) : PROMPT_RESPONSE_BYTES_MAX)
+    );
+  }
+
+  /** Returns the function that sends `scratch` as one RangeStreamResponse, without holding its values. */
+  #lazyChunk(rowBytes: number, ending: Ending | undefined): () => void {
+    const [replica, call, at] = [this.#replica, this.#call, this.#at];
+    const { store, reader } = replica;
+    const names = Int32Array.from(scratch.slots.subarray(0, scratch.length), (slot) =>
+      store.nameOf(slot as Slot),
+    );
+    const rows = { names, rowBytes, more: ending?.more ?? false, count: ending?.count ?? 0 };
+    const size = rowBytes + endingSize(this.#headers, ending);
+    const head = allocate(1 + sizeDelimited(size) - rowBytes - rangeTailSize(rows.more, rows.count));
+    writeHead(this.#headers, size, ending, head);
+    return () => {
+      const source = new OrderedSource(
+        { replica, call },
+        { view: store, reader, at },
+        this.#request,
+        rows,
+        head,
+        store.pin(at),
+      );
+      replica.longReads.send(call, source, store, at);
+    };
+  }
 }
 
 /**
@@ -263,23 +298,38 @@ function nextChunkKeys(keys: number, bytes: number, targetBytes: number): number
   return keys;
 }
 
-/** Encodes `scratch` as one RangeStreamResponse. `size` is the length of the RangeResponse in it. */
+/** The encoded length of the rows in `scratch`. */
+function rowsSize(store: Replica["store"], request: RangeRequest): number {
+  const form = formOf(request);
+  let size = 0;
+  for (let i = 0; i < scratch.length; i++)
+    size += 1 + sizeDelimited(keyValueSize(store, scratch.slots[i] as Slot, form));
+  return size;
+}
+
+function endingSize(headers: Headers, ending: Ending | undefined): number {
+  return ending === undefined ? 0 : headers.size(ending.revision) + rangeTailSize(ending.more, ending.count);
+}
+
+/** Writes what precedes the rows, and returns its end. `size` is the length of the RangeResponse. */
+function writeHead(headers: Headers, size: number, ending: Ending | undefined, out: Uint8Array): number {
+  out[0] = 0x0a;
+  const at = writeVarint32(size, out, 1);
+  return ending === undefined ? at : headers.write(ending.revision, out, at);
+}
+
+/** Encodes `scratch` as one RangeStreamResponse. `rowBytes` is the result of `rowsSize`. */
 function encodeChunk(
   { store, reader }: Pick<Replica, "store" | "reader">,
   headers: Headers,
   request: RangeRequest,
+  rowBytes: number,
   ending: Ending | undefined,
-): { bytes: Uint8Array; size: number } {
+): Uint8Array {
   const form = formOf(request);
-  let size =
-    ending === undefined ? 0 : headers.size(ending.revision) + rangeTailSize(ending.more, ending.count);
-  for (let i = 0; i < scratch.length; i++) {
-    size += 1 + sizeDelimited(keyValueSize(store, scratch.slots[i] as Slot, form));
-  }
+  const size = rowBytes + endingSize(headers, ending);
   const out = allocate(1 + sizeDelimited(size));
-  out[0] = 0x0a;
-  let at = writeVarint32(size, out, 1);
-  if (ending !== undefined) at = headers.write(ending.revision, out, at);
+  let at = writeHead(headers, size, ending, out);
   for (let i = 0; i < scratch.length; i++) {
     const slot = scratch.slots[i] as Slot;
     out[at++] = 0x12;
@@ -288,5 +338,5 @@ function encodeChunk(
   }
   if (ending !== undefined) at = writeRangeTail(ending.more, ending.count, out, at);
   assert(at === out.length, "a chunk of a range fills its buffer");
-  return { bytes: out, size };
+  return out;
 }

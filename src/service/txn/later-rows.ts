@@ -30,13 +30,15 @@ import { type Prepared, prepare } from "../range/ordered-reply.ts";
 const ROWS_PER_SLICE = 16;
 const ROWS_AHEAD_MAX = 4096;
 
+type Host = Pick<Replica, "applyContext" | "pacedWork" | "responseRoom">;
+
 /** Passes the result on to `next` once its response has all rows. */
 export class LaterRowsWaiter implements Waiter {
-  readonly #replica: Pick<Replica, "applyContext" | "pacedWork">;
+  readonly #replica: Host;
   readonly #call: ServerCall;
   readonly #next: Waiter;
 
-  constructor(replica: Pick<Replica, "applyContext" | "pacedWork">, call: ServerCall, next: Waiter) {
+  constructor(replica: Host, call: ServerCall, next: Waiter) {
     this.#replica = replica;
     this.#call = call;
     this.#next = next;
@@ -74,12 +76,13 @@ export class LaterRowsWaiter implements Waiter {
       store,
       later.ranges.map(({ request }) => request),
     );
-    pacedWork.run(() => fillAll(applyContext, later, pacedWork.pace), waiter, { call: this.#call, size });
+    pacedWork.run(() => fillAll(this.#replica, this.#call, later), waiter, { call: this.#call, size });
   }
 }
 
 /** Returns an error if the rows are too large. */
-function* fillAll(context: ApplyContext, later: LaterRanges, pace: Pace): Steps<EtcdError | undefined> {
+function* fillAll(replica: Host, call: ServerCall, later: LaterRanges): Steps<EtcdError | undefined> {
+  const [context, { pace }] = [replica.applyContext, replica.pacedWork];
   // One batch of entries may contain thousands of these writes, so their reads never start in the turn that applies it.
   yield;
   const { store, reader, budget } = context;
@@ -97,13 +100,23 @@ function* fillAll(context: ApplyContext, later: LaterRanges, pace: Pace): Steps<
     // Stop here, because the response is already too large and will be rejected.
     if (rows > RESPONSE_ROWS_MAX) break;
   }
+  const { memory } = budget;
+  if (!memory.hasRoom && !budget.fitsNow(rows, bytes)) {
+    pace.wait = (wake) => replica.responseRoom.wait({ bytes, call, wake });
+    yield;
+  }
   budget.begin(true);
   if (!budget.admits(rows, bytes)) return afterApplied(budget.refused!);
+  // The rows are read over several turns, in which other responses must not take their room.
+  const charged = budget.bytes;
   budget.hold(bytes);
+  memory.responses += charged;
   try {
     for (const [i, range] of later.ranges.entries()) yield* fill(context, range, prepared[i]!, pace);
   } finally {
     budget.release(bytes);
+    memory.responses -= charged;
+    memory.wakeIfRoom();
   }
   return undefined;
 }

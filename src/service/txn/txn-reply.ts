@@ -42,9 +42,9 @@ type PinnedRange = { readonly request: RangeRequest; readonly rows: RowSource; r
 type Branch = { readonly ranges: readonly PinnedRange[]; readonly refused: EtcdError | undefined };
 type Outcome = { readonly succeeded: boolean; readonly prepared: readonly Prepared[] };
 
-/** Whether the transaction may look at more keys or bytes than are read in one step. */
+/** Whether the transaction may look at more keys or bytes than are read in one step, or than fit into the memory now. */
 export function isLongTxn(
-  { store, scratch }: ApplyContext,
+  { store, scratch, budget }: ApplyContext,
   { compare, success, failure }: TxnRequest,
 ): boolean {
   let keys = 0;
@@ -63,7 +63,7 @@ export function isLongTxn(
     store.range(key, rangeEnd, store.currentRevision, SHORT_KEYS, scratch);
     bytes += rowBytes({ store }, scratch, KeyValueForm.Full);
   }
-  return keys > SHORT_KEYS || bytes > SHORT_BYTES;
+  return keys > SHORT_KEYS || bytes > SHORT_BYTES || !budget.fitsNow(keys, bytes);
 }
 
 /**

@@ -86,6 +86,7 @@ export class LoneEngine {
         conditions,
         counters,
         successor: () => id(2),
+        entryBytesMax: () => 512 << 20,
         aheadBytesMax: () => 1000,
         history: { state: { terms: [] }, crc32: () => 0, onFork: () => events.push("fork") },
         heartbeatMillis: 100,
