@@ -8,6 +8,7 @@ import { unlessRefused } from "./node/host/unless-refused.ts";
 import type { NodeLogger } from "./node/logger/logger.ts";
 import { openSink } from "./node/logger/sinks.ts";
 import { keepMemoryOutOfCores } from "./node/process/core-dumps.ts";
+import { memberBufferCollector } from "./node/process/dead-buffers.ts";
 import { byteProblem, givenArguments, givenVariable } from "./node/process/given-bytes.ts";
 import { writeHeapSnapshot } from "./node/process/heap-snapshot.ts";
 import { nameProcess } from "./node/process/process-name.ts";
@@ -60,7 +61,7 @@ async function serve(args: readonly string[]): Promise<void> {
   const heapFile = process.env["CAIRN_HEAP_SNAPSHOT_FILE"];
   if (heapFile) process.on("SIGUSR1", () => void writeHeapSnapshot(heapFile, logger));
   try {
-    const server = await startServer(config, logger, args);
+    const server = await startServer(config, logger, args, memberBufferCollector(readProcessMemory()));
     handleSignals(logger, () => server.close());
     // As in etcd, a member that was removed from its cluster exits with code 0, so that its supervisor does not
     // restart it.

@@ -5,6 +5,7 @@
 // the default flags, and ours are set afterwards.
 import { createRequire } from "node:module";
 import { setFlagsFromString } from "node:v8";
+import { mapLargeBuffers } from "./large-buffers.ts";
 
 /**
  * Flags that only work on Node's command line. The shell preambles of bin/etcd and bin/cairn repeat them, and the
@@ -28,6 +29,9 @@ export const ENGINE_FLAGS: readonly string[] = [
 /** Below this memory limit, the garbage of a heap that may triple does not fit beside a full memory quota. */
 const SMALL_MEMORY_BYTES = 512 << 20;
 const SMALL_MEMORY_FLAG = "--heap-growing-percent=30";
+/** Below this one, the young generation keeps the size that it has at the start, instead of growing to 16 MiB. */
+const TINY_MEMORY_BYTES = 256 << 20;
+const TINY_MEMORY_FLAG = "--semi-space-growth-factor=1";
 
 /** Must be called at startup, when the code is loaded and before the data is. */
 export function tuneEngine(memoryLimitBytes: number = Number.POSITIVE_INFINITY): void {
@@ -35,5 +39,8 @@ export function tuneEngine(memoryLimitBytes: number = Number.POSITIVE_INFINITY):
   createRequire(import.meta.url)("node:cluster");
   createRequire(import.meta.url)("node:dns");
   for (const flag of ENGINE_FLAGS) setFlagsFromString(flag);
-  if (memoryLimitBytes < SMALL_MEMORY_BYTES) setFlagsFromString(SMALL_MEMORY_FLAG);
+  if (memoryLimitBytes >= SMALL_MEMORY_BYTES) return;
+  setFlagsFromString(SMALL_MEMORY_FLAG);
+  mapLargeBuffers();
+  if (memoryLimitBytes < TINY_MEMORY_BYTES) setFlagsFromString(TINY_MEMORY_FLAG);
 }

@@ -53,7 +53,12 @@ import { nodeWorld } from "./world.ts";
 const EARLY_LISTEN_MILLIS = 400;
 
 /** Rejects with a StartError if the server cannot start. */
-export function startServer(config: Config, logger: NodeLogger, args: readonly string[]): Promise<Server> {
+export function startServer(
+  config: Config,
+  logger: NodeLogger,
+  args: readonly string[],
+  onTurnEnded?: () => void,
+): Promise<Server> {
   const named = { ...config, name: replicaName(config, hostname) };
   // --force-new-cluster has had its effect at the first start.
   const again = { ...named, member: { ...named.member, forceNewCluster: false } };
@@ -65,6 +70,7 @@ export function startServer(config: Config, logger: NodeLogger, args: readonly s
           args: hidePasswords(args),
           journal,
           audit,
+          onTurnEnded,
         }),
       ).catch(async (error: unknown) => {
         await audit?.file.close();
@@ -82,12 +88,13 @@ type Extras = {
   readonly args: readonly string[];
   readonly journal: Journal | undefined;
   readonly audit: AuditLog | undefined;
+  readonly onTurnEnded: (() => void) | undefined;
 };
 
 async function startParts(
   given: Config,
   logger: NodeLogger,
-  { args, journal, audit }: Extras,
+  { args, journal, audit, onTurnEnded }: Extras,
 ): Promise<OpenServer> {
   const tracing = given.tracing === undefined ? undefined : await openTracing(given.tracing, logger);
   const metronome = new Metronome(nodeClock());
@@ -115,7 +122,10 @@ async function startParts(
   const { promise: damaged, resolve: onDamaged } = Promise.withResolvers<void>();
   const opening = openNetworkedMember(peers, config, logger, {
     ...world,
-    clock: nodeClock(processMetrics.turnEnded),
+    clock: nodeClock(() => {
+      processMetrics.turnEnded();
+      onTurnEnded?.();
+    }),
     metronome,
     auditExpiries: audit && auditExpiries(audit),
     journal: journalMetrics?.measured,
