@@ -3,7 +3,9 @@ import { bytesField, message, numberField } from "./protobuf.ts";
 
 export const paths = {
   range: "/etcdserverpb.KV/Range",
+  rangeStream: "/etcdserverpb.KV/RangeStream",
   put: "/etcdserverpb.KV/Put",
+  deleteRange: "/etcdserverpb.KV/DeleteRange",
   txn: "/etcdserverpb.KV/Txn",
   compact: "/etcdserverpb.KV/Compact",
   watch: "/etcdserverpb.Watch/Watch",
