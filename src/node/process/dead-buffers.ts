@@ -5,8 +5,8 @@ import { runInNewContext } from "node:vm";
 import { BASE_BYTES } from "../../base/held-memory.ts";
 
 const COLLECT_BYTES = 1 << 20;
-/** With this much memory, a member has room for all that V8 lets pile up. */
-const AMPLE_MEMORY_BYTES = 1024 << 20;
+/** With this much memory, a member has room for all that V8 and the C library let pile up. */
+export const AMPLE_MEMORY_BYTES: number = 1024 << 20;
 /** A member's buffers, which include its index, may take this share of what BASE_BYTES leaves before they are collected. */
 const BUFFERS_SHARE = 0.75;
 /** If more than that is alive, they may still grow by this much between two collections. */

@@ -1,5 +1,5 @@
 // Makes glibc return each large buffer to the kernel when it is freed. By default it soon takes them from its heap, where
-// they leave holes between the chunks of the index, and a member then occupies up to 30 MiB more than it uses. The price
+// they leave holes between the chunks of the index, and a member then occupies up to 100 MiB more than it uses. The price
 // is a page fault for each page of a large buffer, so only a member with little memory asks for this.
 
 /** See mallopt(3). Both thresholds grow by themselves until one is set, and have done so while the code was loaded. */

@@ -5,6 +5,7 @@
 // the default flags, and ours are set afterwards.
 import { createRequire } from "node:module";
 import { setFlagsFromString } from "node:v8";
+import { AMPLE_MEMORY_BYTES } from "./dead-buffers.ts";
 import { mapLargeBuffers } from "./large-buffers.ts";
 
 /**
@@ -39,8 +40,7 @@ export function tuneEngine(memoryLimitBytes: number = Number.POSITIVE_INFINITY):
   createRequire(import.meta.url)("node:cluster");
   createRequire(import.meta.url)("node:dns");
   for (const flag of ENGINE_FLAGS) setFlagsFromString(flag);
-  if (memoryLimitBytes >= SMALL_MEMORY_BYTES) return;
-  setFlagsFromString(SMALL_MEMORY_FLAG);
-  mapLargeBuffers();
+  if (memoryLimitBytes < AMPLE_MEMORY_BYTES) mapLargeBuffers();
+  if (memoryLimitBytes < SMALL_MEMORY_BYTES) setFlagsFromString(SMALL_MEMORY_FLAG);
   if (memoryLimitBytes < TINY_MEMORY_BYTES) setFlagsFromString(TINY_MEMORY_FLAG);
 }
