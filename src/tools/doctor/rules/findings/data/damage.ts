@@ -120,6 +120,7 @@ function dropped(observation: Observation, member: MemberView): Judgement {
       {
         text: "once no key is missing, end this warning. The plan names the files in which the start has kept later writes.",
         ...cairnCommand(observation, name, argv`member clean`),
+        isDryRun: true,
       },
     ],
     verify: showMetric(observation, member, CONDITION),
