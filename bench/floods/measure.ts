@@ -1,4 +1,4 @@
-// Floods one warm server that has a tenth of a core, and counts what it answers in time from the first call to the last.
+// Floods one warm server that has a part of a core, and counts what it answers in time from the first call to the last.
 // The rates are fixed, because a measured capacity varies several times over.
 import { setTimeout as delay } from "node:timers/promises";
 import type { Certificates } from "../../test/framework/certificates.ts";
@@ -26,6 +26,7 @@ export interface Task {
   readonly command: ServerCommand;
   readonly flood: Flood;
   readonly seconds: number;
+  readonly millicores: number;
   /** With certificates there are three members with mutual TLS, and otherwise one without. */
   readonly tls: Certificates | undefined;
 }
@@ -33,7 +34,7 @@ export interface Task {
 export type Measurement = Offered & { readonly elections: number };
 
 /** A pod's period of 100 ms would by itself stop a member for longer than many calls take. */
-const [QUOTA_MICROS, PERIOD_MICROS] = [2000, 20_000];
+const PERIOD_MICROS = 20_000;
 const [WARM_UP_SECONDS, REST_MILLIS] = [4, 2000];
 export const DEADLINE_SECONDS = 5;
 
@@ -47,7 +48,7 @@ export function clusterOf(
   };
 }
 
-export async function measure({ command, flood, seconds, tls }: Task): Promise<Measurement> {
+export async function measure({ command, flood, seconds, millicores, tls }: Task): Promise<Measurement> {
   const { commands, options } = clusterOf(command, tls);
   const cgroups = commands.map(() => Cgroup.temporary("cpu"));
   const warmUp = { workers: flood.workers, deadline: 60, seconds: WARM_UP_SECONDS };
@@ -60,7 +61,7 @@ export async function measure({ command, flood, seconds, tls }: Task): Promise<M
           await offer(warmUp);
           for (const [n, cgroup] of cgroups.entries()) {
             cgroup.add(cluster.members[n]!.server.pid);
-            cgroup.setCpuQuota(QUOTA_MICROS, PERIOD_MICROS);
+            cgroup.setCpuQuota((millicores * PERIOD_MICROS) / 1000, PERIOD_MICROS);
           }
           await offer(warmUp);
           await delay(REST_MILLIS);

@@ -26,6 +26,7 @@ ${MILLICORES.join(", ")} millicores. The exit code is 1 if this build answers le
   --against LIST     the other servers: etcd, commits or commands, or none (etcd)
   --rounds N         the number of rounds, of which the table shows the medians (5)
   --seconds N        the length of a flood (30)
+  --millicores N     the CPU of a flood's server; raise it on a host where reading the calls alone uses it up (100)
   --workers LIST     the numbers of an import's workers, per 100 millicores (300,600,900)
   --jobs N           the number of floods or imports that run at a time (1)
   --cluster          three members with mutual TLS, instead of one without`;
@@ -36,13 +37,17 @@ const { values, positionals } = readCommandLine(USAGE, {
     against: { type: "string", default: "etcd" },
     rounds: { type: "string", default: "5" },
     seconds: { type: "string", default: "30" },
+    millicores: { type: "string", default: "100" },
     workers: { type: "string", default: "300,600,900" },
     jobs: { type: "string", default: "1" },
     cluster: { type: "boolean", default: false },
   },
 });
 
-function numberOf(option: "rounds" | "seconds" | "jobs" | "workers", text = values[option]): number {
+function numberOf(
+  option: "rounds" | "seconds" | "jobs" | "millicores" | "workers",
+  text = values[option],
+): number {
   if (/^[1-9]\d*$/.test(text)) return Number(text);
   return refuse(USAGE, `--${option}: "${text}" is not a positive whole number.`);
 }
@@ -56,6 +61,7 @@ const imports = (positionals.includes("import") ? MILLICORES : []).flatMap((mill
   workers.map((each) => ({ millicores, workers: (each * millicores) / 100 })),
 );
 const [rounds, seconds, jobs] = [numberOf("rounds"), numberOf("seconds"), numberOf("jobs")];
+const floodMillicores = numberOf("millicores");
 const others = values.against === "none" ? [] : values.against.split(",");
 const sides = ["this build", ...others];
 
@@ -103,7 +109,7 @@ await runProgram(async () => {
   const flooded = await measureAll(
     floods,
     commands,
-    (flood, command) => measure({ command, flood, seconds, tls }),
+    (flood, command) => measure({ command, flood, seconds, millicores: floodMillicores, tls }),
     ({ calls }, { answered, rejected, failed }) =>
       `${calls}: ${answered.toFixed(0)} in time per second, ${rejected} rejected, ${failed} timed out`,
   );
