@@ -135,7 +135,7 @@ async function served(server: Server): Promise<Start["served"]> {
   return {
     values,
     revision,
-    isAnnounced: isCompacted && /without acknowledged writes/.test(`${status.errors}`),
+    isAnnounced: isCompacted && /without some acknowledged writes/.test(`${status.errors}`),
   };
 }
 
@@ -224,6 +224,11 @@ async function reportsRestore(server: Server, dir: string): Promise<void> {
   check(ids.includes("data.writes-dropped"), `the doctor finds only ${ids}`);
   const cairn = (...args: string[]) => mustRun([ownProgram("cairn"), ...args]);
   const cut = join(data, "set-aside", readdirSync(join(data, "set-aside"))[0]!);
+  match(
+    (await runCommand([ownProgram("cairn"), "inspect", cut])).stdout,
+    /1 key.*: cairn export /,
+    "its salvage",
+  );
   await cairn("export", "--data-dir", cut, `${dir}/later.db`, "--accept-loss");
   await cairn("restore-keys", `${dir}/later.db`, "--exact-key=later", ...server.clientFlags, "--apply");
   equal(await etcdctl(server, "get", "later", "--print-value-only"), "kept\n", "the salvaged key");

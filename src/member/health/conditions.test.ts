@@ -56,7 +56,7 @@ test("the conditions have this order of precedence, and these messages", () => {
       "applyBlocked: this member cannot apply the next entry until damaged data is repaired",
       "commitStalled: writes are not being committed, because no quorum stores them",
       "degraded: this member is much slower than a quorum of the others",
-      "restored: this member has started without acknowledged writes",
+      "restored: this member has started without some acknowledged writes",
       "starting: this member has not caught up with the cluster since it started",
     ],
   );

@@ -106,7 +106,7 @@ const ROWS = {
     leadership: "lastResort",
   },
   restored: {
-    summary: "this member has started without acknowledged writes",
+    summary: "this member has started without some acknowledged writes",
     canFlush: true,
     countsForQuorum: true,
     isNotice: true,

@@ -51,7 +51,7 @@ export async function beginRestore(
       const raised = await install(log, state);
       await disk.rename(pathOf(note), pathOf({ ...note, raisedTo }));
       await disk.syncDirectory(directory);
-      logger.warn("this member has started without acknowledged writes, and has raised its revision", {
+      logger.warn("this member has started without some acknowledged writes, and has raised its revision", {
         path: directory,
         "last-revision": note.endedAt,
         revision: raisedTo,

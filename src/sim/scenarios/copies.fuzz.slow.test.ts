@@ -134,7 +134,8 @@ async function startOn({ cluster, machine }: Life, files: Files): Promise<Start>
   const { errors } = await cluster.call(machine, "Maintenance/Status", NOTHING, decodeStatusResponse);
   // Superseded files are deleted after some seconds.
   await cluster.pass(4000);
-  const isAnnounced = compactedRevision === revision && /without acknowledged writes/.test(errors.join());
+  const isAnnounced =
+    compactedRevision === revision && /without some acknowledged writes/.test(errors.join());
   return { files: filesOf(machine), served: { values, revision, isAnnounced } };
 }
 

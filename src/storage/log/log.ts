@@ -305,7 +305,8 @@ export class Log {
       this.#options.logger.warn("kept the records behind the end of the log", {
         path: kept,
         "last-index": this.#table.lastIndex,
-        "next-step": "cairn inspect shows what that path has, and cairn member clean deletes it",
+        "next-step":
+          "cairn export and cairn restore-keys bring keys back from that path, and cairn member clean deletes it",
       });
     if (copy !== undefined) await space.retrying(() => dropLaterFiles(this.#recovered, this.#options));
     const wasShort = active !== undefined && active.diskBytes < active.allocatedBytes;

@@ -1,5 +1,6 @@
 // `cairn inspect`: prints the contents and condition of a data directory, as text or JSON.
 
+import { basename } from "node:path";
 import { countOf } from "../../base/count-of.ts";
 import { printable } from "../../base/printable.ts";
 import { type Shell, sh } from "../../base/shell.ts";
@@ -11,6 +12,7 @@ import { string } from "../../cli/specs.ts";
 import { advisedLimitMib } from "../../core/apply/memory-quota.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Loss, writesKept } from "../../member/damage/salvage/loss.ts";
+import { CUT_NAME } from "../../storage/log/recovery/cut.ts";
 import { lastWalDirectory } from "../datafile/export.ts";
 import { commandOn } from "../host/command.ts";
 import { SEARCH_FLAG } from "../host/copies/inventory.ts";
@@ -122,6 +124,13 @@ function identityFlags({ members, memberId, settingsFrom, isLogMissing }: Inspec
   return sh` --name=${own.name} --initial-advertise-peer-urls=${own.peerUrls.join(",")}`;
 }
 
+/** What a start has cut off is only the end of a log, so it must never become a member. */
+function salvageCommand(facts: Inspected): string {
+  if (CUT_NAME.test(basename(facts.dataDirectory)))
+    return sh`cairn export --data-dir=${facts.dataDirectory} later.db --accept-loss`;
+  return `cairn ${commandOn("", salvageWords(facts)).command}${identityFlags(facts)}`;
+}
+
 /** Logs are compared as Raft does, unless values are missing from one of them. */
 function rank(all: readonly Inspected[]): { readonly best?: Inspected; readonly verdict: string } {
   const usable = all.filter(({ condition, salvage }) => condition === "whole" || salvage !== undefined);
@@ -189,8 +198,7 @@ function textOf(facts: Inspected): string {
       ? `${countOf(facts.unverified, "value")}: etcd's database has no checksums, and its WAL does not have those writes`
       : undefined,
     salvage:
-      facts.salvage &&
-      `keeps ${keptText(facts.salvage.keys, facts.salvage)}: cairn ${commandOn("", salvageWords(facts)).command}${identityFlags(facts)}`,
+      facts.salvage && `keeps ${keptText(facts.salvage.keys, facts.salvage)}: ${salvageCommand(facts)}`,
     lost: facts.salvage && lossText(facts.salvage),
     "old files": facts.condition === "whole" ? oldCopiesNotice(facts) : undefined,
     "also has": facts.uncarried && `${facts.uncarried}, which neither an import nor a snapshot carries over`,

@@ -22,9 +22,9 @@ export async function clean(procedure: Procedure): Promise<void> {
   const setAside = [...kept.setAside, ...kept.later];
   const steps = [
     ...superseded.map((path) => deletion(path, "which the member's present data has replaced")),
-    ...setAside.map((path) => deletion(path, "which a repair has kept")),
+    ...setAside.map((path) => deletion(path, "which a repair or a start has kept")),
     ...notes.map((path) =>
-      deletion(path, "which makes the member report a start without acknowledged writes"),
+      deletion(path, "which makes the member report a start without some acknowledged writes"),
     ),
   ];
   const outside = [...linked, ...directoriesBeside({ ...local.settings, ...local })];
@@ -37,7 +37,7 @@ export async function clean(procedure: Procedure): Promise<void> {
     await checkMembers(procedure);
     await requireSoundData(procedure);
   }
-  const loss = `any writes that exist only in ${setAside.join(", ")}. A repair has kept that data, and it was not compared with the cluster's. If you are not sure, move it to a safe place instead.`;
+  const loss = `any writes that exist only in ${setAside.join(", ")}. That data was not compared with the cluster's. If you are not sure, move it to a safe place instead.`;
   await runPlan({ steps, loss: setAside.length > 0 ? loss : undefined, next: () => [] }, procedure);
 }
 

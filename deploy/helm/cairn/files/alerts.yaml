@@ -367,7 +367,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The member {{ $labels.instance }} of {{ $labels.job }} has started without acknowledged writes.
+          summary: The member {{ $labels.instance }} of {{ $labels.job }} has started without some acknowledged writes.
           description: Its data directory is a copy, or its disk has lost writes. Run cairn doctor.
           runbook_url: docs/runbook.md#data-writes-dropped
 

@@ -83,9 +83,9 @@ export function oldCopiesNotice(directories: MemberDirectories): string | undefi
     if (kept !== undefined)
       return `Old files such as ${kept} may be the only copy of writes that a repair has given up, so keep them for now: cairn restore-keys --set-aside brings keys back. They also have values that were deleted since. Once the cluster has worked for a day and no key is missing, "${clean}" removes them.`;
     if (later.length > 0)
-      return `A start has cut writes off the end of the log, and has kept them in ${later[0]}: cairn inspect shows what can be salvaged from there. Once no key is missing, "${clean}" removes them.`;
+      return `A start has cut writes off the end of the log, and has kept them in ${later[0]}: cairn export and cairn restore-keys bring keys back from there. Once no key is missing, "${clean}" removes them.`;
     if (notes.length > 0)
-      return `The member has started without acknowledged writes, and has raised its revision. Once no key is missing, "${clean}" ends this notice.`;
+      return `The member has started without some acknowledged writes, and has raised its revision. Once no key is missing, "${clean}" ends this notice.`;
     if (superseded.length === 0) return undefined;
     return `Old files such as ${superseded.at(-1)} still have values that were deleted since. To remove them, run "${clean}", and likewise on the other nodes.`;
   } catch (error) {

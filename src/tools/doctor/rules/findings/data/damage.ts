@@ -44,7 +44,7 @@ export const damageFindings: readonly Finding[] = [
   },
   {
     id: "data.writes-dropped",
-    title: "A member has started without acknowledged writes",
+    title: "A member has started without some acknowledged writes",
     symptom:
       "The newest changes are missing, the revision has jumped, and watches end with `required revision has been compacted`.",
     cause:
@@ -118,7 +118,7 @@ function dropped(observation: Observation, member: MemberView): Judgement {
     fix: [
       { text: `if nobody has put a copy of the data directory back, ${HARDWARE}`, on: name },
       {
-        text: "once no key is missing, end this warning. The plan names the files in which the start has kept later writes.",
+        text: "once no key is missing, end this warning. If the plan names a directory in set-aside, it has later writes: docs/corrupt-data.md shows how to bring their keys back first.",
         ...cairnCommand(observation, name, argv`member clean`),
         isDryRun: true,
       },
