@@ -17,6 +17,9 @@ import { reclaimStore } from "../upkeep/reclaim-store.ts";
 import type { World } from "../world.ts";
 import type { OpenedLog, RecoveredState } from "./assembly.ts";
 
+/** The member from which the files were copied may have gone on to further terms, and none must equal the new one. */
+const TERM_STEP = 100;
+
 /** `finish` is called when the log has started. */
 type Restore = { finish(): Promise<RecoveredState> };
 
@@ -27,10 +30,12 @@ export async function beginRestore(
   skipped: readonly SkippedEntry[],
   { disk, clock, logger }: World,
 ): Promise<Restore | undefined> {
-  const unfinished = restoreNotesIn(await disk.list(directory)).find(
-    ({ raisedTo }) => raisedTo === undefined,
-  );
-  if (unfinished === undefined && !log.damageAtOpen.isEarlierCopy) return undefined;
+  const notes = restoreNotesIn(await disk.list(directory));
+  const [note] = notes;
+  const unfinished = note?.raisedTo === undefined ? note : undefined;
+  // A checkpoint below the revision of a note is that of a copy from before that restore.
+  const isBehindNote = state.store.currentRevision < (note?.raisedTo ?? 0);
+  if (unfinished === undefined && !isBehindNote && !log.damageAtOpen.isEarlierCopy) return undefined;
   await applyAll(log, state, skipped);
   if (!state.membership.isSingle)
     throw new CorruptionError(
@@ -40,20 +45,21 @@ export async function beginRestore(
     );
   const pathOf = (note: RestoreNote): string => `${directory}/${restoreNoteName(note)}`;
   const known = state.store.currentRevision;
-  const note = unfinished ?? { endedAt: known, raisedTo: undefined };
-  await (await disk.open(pathOf(note), "write")).close();
+  const begun = unfinished ?? { endedAt: known, raisedTo: undefined };
+  await (await disk.open(pathOf(begun), "write")).close();
   await disk.syncDirectory(directory);
   return {
     async finish() {
       const millis = Math.floor(clock.wall());
-      const raisedTo = revision(revisionByClock(known, millis) ?? revisionAbove(known, millis));
+      const highest = Math.max(known, ...notes.map(({ raisedTo = 0 }) => raisedTo));
+      const raisedTo = revision(revisionByClock(highest, millis) ?? revisionAbove(highest, millis));
       state.store.raise(raisedTo);
       const raised = await install(log, state);
-      await disk.rename(pathOf(note), pathOf({ ...note, raisedTo }));
+      await disk.rename(pathOf(begun), pathOf({ ...begun, raisedTo }));
       await disk.syncDirectory(directory);
       logger.warn("this member has started without some acknowledged writes, and has raised its revision", {
         path: directory,
-        "last-revision": note.endedAt,
+        "last-revision": begun.endedAt,
         revision: raisedTo,
         "next-step": "if this directory is not a copy, check the disk. Then run cairn doctor",
       });
@@ -82,7 +88,7 @@ function applyAll(log: Log, state: RecoveredState, skipped: readonly SkippedEntr
  */
 async function install(log: Log, state: RecoveredState): Promise<RecoveredState> {
   const index = (log.raft.lastIndex() + 1) as Index;
-  const term = ((log.hardState?.term ?? 0) + 1) as Term;
+  const term = ((log.hardState?.term ?? 0) + TERM_STEP) as Term;
   const confState = { ...EMPTY_CONF_STATE, voters: [state.membership.localId] };
   const source: LogSource = {
     store: reclaimStore(state.store),

@@ -35,7 +35,7 @@ export async function recover(
     recoverFromBest(options, (manifest) => reach(manifest, options, ruleOfOriginal(mark, witnesses)));
   if (!isSingle || mark === undefined || !(mark.hasHeads || mark.wasRunning || isOverlaid))
     return await asOriginal();
-  const asCopy = () => recoverCopy({ ...options, tolerates: undefined }, ruleOfCopy(mark, witnesses), names);
+  const asCopy = () => recoverCopy({ ...options, tolerates: undefined }, ruleOfCopy(mark, names), names);
   // The newest checkpoint may be one that the operator has rolled back.
   if (isOverlaid) return (await asCopy()) ?? (await asOriginal());
   const reading = asOriginal();
@@ -63,7 +63,7 @@ async function reach(
 
 /** Returns undefined if no checkpoint gives a sound state. */
 async function recoverCopy(
-  options: RecoverOptions,
+  options: RecoverOptions & { readonly isOverlaid?: boolean },
   rule: EndRule,
   names: readonly string[],
 ): Promise<Recovered | undefined> {
@@ -72,14 +72,18 @@ async function recoverCopy(
   if (named instanceof CorruptionError) return undefined;
   const copies = await manifestCopies(options);
   const earlier = copies.filter(({ sequence }) => sequence < (named?.sequence ?? 0));
-  const applied = Math.max(named?.appliedIndex ?? 0, ...copies.map(({ appliedIndex }) => appliedIndex));
+  // Unlike MANIFEST, a copy of a manifest has a name of its own, which shows that it is older than the listing.
+  const listed = Math.max(0, ...copies.map(({ appliedIndex }) => appliedIndex));
+  const applied = Math.max(named?.appliedIndex ?? 0, listed);
   const hasWholeLog = named?.appliedIndex !== 0 && (await disk.exists(filePath(directory, 1, "segment")));
   for (const manifest of [...(named ? [named] : []), ...earlier, ...(hasWholeLog ? [undefined] : [])]) {
     const found = await verifyCheckpoint(manifest, earlier.at(-1) ?? manifest, options)
       .then(() => reach(manifest, options, rule))
       .catch(asDamage);
     if (found instanceof CorruptionError) continue;
-    if (!isEarlierState(found) || (named !== undefined && passesSnapshot(found, named))) {
+    // A copy from before a restore may have been put back on purpose.
+    const skipsSnapshot = named !== undefined && options.isOverlaid !== true && passesSnapshot(found, named);
+    if (!isEarlierState(found) || skipsSnapshot || (rule.trustsNames && found.table.lastIndex < listed)) {
       await closeRecovered(found);
       continue;
     }

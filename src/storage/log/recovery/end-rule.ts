@@ -6,7 +6,7 @@ import { CorruptionError } from "../errors.ts";
 import { HEADER_BYTES, PAGE_BYTES, SECTOR_BYTES } from "../files/format.ts";
 import { filePath } from "../files/paths.ts";
 import { type FlushPosition, isAfter, type StoredMark } from "../write/flush-mark.ts";
-import type { Witness } from "../write/witnesses.ts";
+import { type Witness, witnessesIn } from "../write/witnesses.ts";
 import { lastNonZero, type SegmentEnd } from "./tail.ts";
 
 type Segment = Omit<SegmentEnd, "flushed">;
@@ -15,35 +15,44 @@ export type EndRule = {
   readonly mark: StoredMark | undefined;
   /** What the log must have reached. */
   readonly witnesses: readonly Witness[];
+  /** Whether every name in the directory is from before the copy began. */
+  readonly trustsNames: boolean;
   /** If a copy may break off at the segment's `end`, returns the end of the bytes that follow. */
   breakOf(segment: Segment): Promise<number | undefined>;
-  /** Whether this segment, which a seal names, may have been created after a copy began. */
-  mayLack(segment: number): boolean;
+  /** Whether this segment, which the seal of `previous` names, may have been created after a copy began. */
+  mayLack(segment: number, previous: number): boolean;
 };
 
 export function ruleOfOriginal(mark: StoredMark | undefined, witnesses: readonly Witness[]): EndRule {
-  return { mark, witnesses, breakOf: async () => undefined, mayLack: () => false };
+  return { mark, witnesses, trustsNames: false, breakOf: async () => undefined, mayLack: () => false };
 }
 
-export function ruleOfCopy(mark: StoredMark, found: readonly Witness[]): EndRule {
+export function ruleOfCopy(mark: StoredMark, names: readonly string[]): EndRule {
+  const found = witnessesIn(names);
   // The copy was put over newer files, whose names are mixed with its own.
   const isRollback = mark.isExact && found.some((witness) => isAfter(witness, mark));
   const witnesses = isRollback ? [] : found;
+  const trustsNames = mark.hasHeads && !isRollback;
+  // A slow copy can miss the newest witnesses. The copy of a footer is written when the next segment is already in use.
+  const wasSealed = (segment: number): boolean =>
+    trustsNames && segment < mark.file && names.includes(filePath("", segment, "footer").slice(1));
   // Without head marks, only the lagging mark bounds what a copy lacks.
   const reaches = (end: FlushPosition): boolean => !isAfter(mark.wasRunning ? mark.lagging : mark, end);
   return {
     mark,
     witnesses,
+    trustsNames,
     async breakOf({ file, number, end, head }) {
+      if (wasSealed(number)) return undefined;
       const last = await lastNonZero(file, end, file.sizeSync());
       const mayBreak = mark.hasHeads
         ? head !== undefined && head <= end && !(await isFirstPageStale(file, end))
         : last === end && reaches({ file: number, offset: end });
       return mayBreak ? last : undefined;
     },
-    mayLack: (segment) =>
+    mayLack: (segment, previous) =>
       mark.hasHeads
-        ? found.length > 0 && witnesses.every(({ prepared }) => prepared < segment)
+        ? found.length > 0 && !wasSealed(previous) && witnesses.every(({ prepared }) => prepared < segment)
         : reaches({ file: segment, offset: HEADER_BYTES }),
   };
 }

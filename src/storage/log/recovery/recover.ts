@@ -83,6 +83,8 @@ class Recovery {
   #untrimmed: { file: LogFile; size: number }[] = [];
   #leftovers: string[] = [];
   #nextFile = 1;
+  /** The term of a replayed record with the index at which the manifest's log starts. */
+  #startTerm: number | undefined;
   #gaps: Gaps | undefined;
   readonly #rule: EndRule;
   /** Whether segments with records may follow the last one that is read. */
@@ -473,6 +475,7 @@ class Recovery {
       return;
     const table = this.#table;
     this.#gaps?.entry(index, getU64(bytes, start + 1));
+    if (index === manifest?.startIndex) this.#startTerm = getU64(bytes, start + 1);
     if (index <= table.startIndex) return;
     if (index > table.lastIndex + 1) {
       throw this.#corrupt(file, offset, `entry ${index} follows entry ${table.lastIndex}`);
@@ -500,8 +503,18 @@ class Recovery {
     if (mark !== undefined && (hasNoEnd || hasNoStart)) {
       throw new CorruptionError(filePath(directory, mark.file, "segment"), 0, "the segment is missing");
     }
-    if (this.#active === undefined && this.#successor !== 0 && !this.#rule.mayLack(this.#successor))
+    if (
+      this.#active === undefined &&
+      this.#successor !== 0 &&
+      !this.#rule.mayLack(this.#successor, this.#previous)
+    )
       throw new CorruptionError(filePath(directory, this.#successor, "segment"), 0, "the segment is missing");
+    if (manifest !== undefined && this.#isOtherHistory(manifest))
+      throw new CorruptionError(
+        filePath(directory, manifest.replayFile, "segment"),
+        manifest.replayOffset,
+        "these records do not continue the checkpoint, so the directory mixes two copies",
+      );
     if (manifest !== undefined && this.#table.lastIndex < manifest.appliedIndex) {
       throw new CorruptionError(
         filePath(directory, manifest.replayFile, "segment"),
@@ -509,6 +522,13 @@ class Recovery {
         `the log ends at entry ${this.#table.lastIndex}, before entry ${manifest.appliedIndex}, which was applied`,
       );
     }
+  }
+
+  /** After a restore, the member and a copy from before it have different records at the same offsets. */
+  #isOtherHistory({ startIndex, startTerm }: Manifest): boolean {
+    const table = this.#table;
+    const nextTerm = table.has(startIndex + 1) ? table.termOf(startIndex + 1) : startTerm;
+    return (this.#startTerm ?? startTerm) !== startTerm || nextTerm < startTerm;
   }
 
   #checkCluster(clusterId: bigint, expected: Identity | undefined): void {

@@ -234,6 +234,24 @@ test("a start that lacks writes is a restore, and keeps their records for the sa
   await cluster.until("the notice ends", () => localProblems(replica()).length === 0);
 });
 
+test("a whole copy that is put over a restore of a torn one has all its writes", async () => {
+  const cluster = await started(1);
+  const leader = await cluster.leader();
+  await cluster.put(leader, "before", VALUE);
+  const torn = copyOf(leader, pathsOf(leader));
+  for (const key of ["first", "second"]) await cluster.put(leader, key, "v");
+  const whole = copyOf(leader, pathsOf(leader));
+  putBack(leader, torn.set(`${LOG}/FLUSHED`, whole.get(`${LOG}/FLUSHED`)!));
+  await start(cluster, leader);
+  await write(cluster, leader);
+  const { currentRevision } = leader.member.replica.store;
+  putBack(leader, whole, true);
+  assert.equal(await start(cluster, leader), "starts");
+  assert.deepEqual([await cluster.get(leader, "first"), await cluster.get(leader, "second")], ["v", "v"]);
+  assert.ok(leader.member.replica.store.compactedRevision > currentRevision);
+  await keepsWriting(cluster, leader);
+});
+
 test("a restore is finished by the next start, at whichever operation the power fails", async () => {
   for (let at = 1, hasFailed = true; hasFailed; at++) {
     const { cluster, leader, revision } = await changed("a copy", overtaken);
