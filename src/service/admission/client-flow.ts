@@ -41,8 +41,6 @@ export class ClientFlow {
   readonly #counts = new FlowCounts();
   readonly #resource: Resource;
   readonly #timeoutMillis: number;
-  /** A list's cost is its rows, whose code is soon warm, and one that waits for the socket can no longer be rejected. */
-  readonly #isList: boolean;
   /** The timeout, or the age of the last lost call if the client gives up long before it. */
   #patienceMillis: number;
   /** When a call was last lost after half of its timeout or more. */
@@ -53,8 +51,7 @@ export class ClientFlow {
   #floodCalls: number | undefined = undefined;
   #rejectedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(resource: Resource, timeoutMillis: number, isList: boolean) {
-    this.#isList = isList;
+  constructor(resource: Resource, timeoutMillis: number) {
     this.#resource = resource;
     this.#timeoutMillis = timeoutMillis;
     this.#patienceMillis = timeoutMillis;
@@ -137,9 +134,7 @@ export class ClientFlow {
   }
 
   /** Ends a period. */
-  judge(now: number, circumstances: Circumstances): void {
-    const { millis, uncounted } = circumstances;
-    const isCold = circumstances.isCold && !this.#isList;
+  judge(now: number, { millis, isCold, uncounted }: Circumstances): void {
     const overload = this.#overload;
     const { served, lost, withdrawn } = this.#counts.endPeriod(millis, uncounted);
     // Rejections remove the queue, so an overloaded flow needs only a busy resource.

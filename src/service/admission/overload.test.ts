@@ -19,7 +19,6 @@ const NO_DEADLINE = Number.POSITIVE_INFINITY;
 type Sending = {
   readonly method?: "Put" | "Range";
   readonly key?: string;
-  readonly rangeEnd?: string;
   readonly host?: string;
   readonly timeoutMillis?: number;
   /** How long the message arrives after its headers. */
@@ -81,7 +80,6 @@ class Member {
   send({
     method = "Put",
     key = EVENT,
-    rangeEnd = "",
     host = "api",
     timeoutMillis = 1000,
     ageMillis = 0,
@@ -100,10 +98,7 @@ class Member {
       handle: (request) => void this.begun.add(request.call),
     });
     // A put has its key in the same field.
-    (handler as UnaryMethod).handle(
-      call,
-      encodeRangeRequest({ ...rangeRequest(key), rangeEnd: Buffer.from(rangeEnd) }),
-    );
+    (handler as UnaryMethod).handle(call, encodeRangeRequest(rangeRequest(key)));
     return call;
   }
 
@@ -334,17 +329,6 @@ test("a flood is rejected at once, but not while the code is cold", () => {
     [5000, false],
   ] as const)
     assert.equal(new Member({ coldCalls }).offer(4500, { timeoutMillis: 5000, perStep: 8 })[0]! > 0, rejects);
-});
-
-test("a flood of lists is rejected at once also by a new member", () => {
-  const rejected = (rangeEnd: string) =>
-    new Member({ coldCalls: 5000 }).offer(4500, {
-      method: "Range",
-      rangeEnd,
-      timeoutMillis: 5000,
-      perStep: 8,
-    })[0]! > 0;
-  assert.deepEqual([rejected("0"), rejected("")], [true, false]);
 });
 
 test("workers are no flood, however close to their timeout they are served", () => {

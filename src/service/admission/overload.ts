@@ -9,7 +9,7 @@ import type { Check, Stage, Wait } from "../pipeline.ts";
 import type { Request, Rpc } from "../request.ts";
 import { ClientFlow } from "./client-flow.ts";
 import { HeldCalls, type HeldCallsOptions } from "./held-calls.ts";
-import { FLOWS, isLeaseFlow, isListFlow, PREFIX_FLOWS_MAX, PROBE_FLOW } from "./request-flow.ts";
+import { FLOWS, isLeaseFlow, PREFIX_FLOWS_MAX, PROBE_FLOW } from "./request-flow.ts";
 import { type Gauges, PERIOD_MILLIS, Saturation, STANDING_MILLIS } from "./saturation.ts";
 
 const LOST: ReadonlySet<Code> = new Set([Code.Canceled, Code.DeadlineExceeded, Code.Unavailable]);
@@ -186,8 +186,7 @@ export class Overload implements Stage {
     const key = kind + (hasOwn ? wanted : call.peer.remoteAddress);
     let flow = flows.get(key);
     if (flow === undefined) {
-      const resource = writes ? this.#saturation.threadOrLog : this.#saturation.thread;
-      flow = new ClientFlow(resource, timeoutMillis, isListFlow(wanted));
+      flow = new ClientFlow(writes ? this.#saturation.threadOrLog : this.#saturation.thread, timeoutMillis);
       flows.set(key, flow);
     }
     return [flow, hasOwn ? wanted : OTHER];

@@ -67,11 +67,7 @@ export const FLOWS: ReadonlyMap<string, FlowRule> = new Map([
  * depend.
  */
 export function isLeaseFlow(name: string): boolean {
-  return !isListFlow(name) && isLeasePrefix(`${name.slice(name.indexOf(" ") + 1)}/`);
-}
-
-export function isListFlow(name: string): boolean {
-  return name.startsWith("list");
+  return !name.startsWith("list") && isLeasePrefix(`${name.slice(name.indexOf(" ") + 1)}/`);
 }
 
 function writeRule(keyOf: (request: Request) => Uint8Array): FlowRule {
