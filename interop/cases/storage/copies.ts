@@ -230,7 +230,14 @@ async function reportsRestore(server: Server, dir: string): Promise<void> {
     "its salvage",
   );
   await cairn("export", "--data-dir", cut, `${dir}/later.db`, "--accept-loss");
-  await cairn("restore-keys", `${dir}/later.db`, "--exact-key=later", ...server.clientFlags, "--apply");
+  await cairn(
+    "restore-keys",
+    `${dir}/later.db`,
+    "--exact-key=later",
+    "--adopt",
+    ...server.clientFlags,
+    "--apply",
+  );
   equal(await etcdctl(server, "get", "later", "--print-value-only"), "kept\n", "the salvaged key");
   await cairn("member", "clean", "--data-dir", data, "--accept-loss", "--apply");
   equal(existsSync(cut), false, "the cut records");
