@@ -67,7 +67,8 @@ async function copied(servers: readonly Server[]): Promise<void> {
   await writeRange(first, 20, 25);
   await judgeAll(servers, { durable: 25, attempted: 25 });
   await killAll(servers);
-  for (const { path, bytes } of segments) writeFileSync(path, bytes);
+  // With its earlier header too, a single member's segment would be a sound copy, which starts.
+  for (const { path, bytes } of segments) writeFileSync(path, bytes.fill(readFileSync(path), 0, 64));
   const { stdout } = await runCommand([ownProgram("cairn"), "inspect", first.options.dataDir]);
   match(
     stdout,
